@@ -60,7 +60,9 @@ class Peer:
 def _minio(program: str, folder: Path, port: int) -> Start:
     drives = [str(folder / f"drive{number}") for number in range(1, 7)]
     command = [program, "--config-dir", str(folder / "config"), "server", "--quiet", "--address", f"127.0.0.1:{port}"]
-    return Start([*command, *drives], MINIO_USER | {"MINIO_STORAGE_CLASS_STANDARD": "EC:2"})
+    # Newer releases refuse folders on the system's drive, unless told that only smaller drives are that one.
+    options = {"MINIO_STORAGE_CLASS_STANDARD": "EC:2", "MINIO_ROOTDRIVE_THRESHOLD_SIZE": "1MiB"}
+    return Start([*command, *drives], MINIO_USER | options)
 
 
 def _juicefs(program: str, folder: Path, port: int) -> Start:
