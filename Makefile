@@ -193,8 +193,7 @@ simulation: $(DEV_STAMP) ## Play clusters that lose datagrams and members: make 
 HISTORIES ?= 10000
 .PHONY: file-histories
 file-histories: $(DEV_STAMP) ## Let three people edit and sync a shared SQLite file, with kills, in random histories: HISTORIES=10000
-	PERSONALDB_HISTORIES=$(HISTORIES) $(BIN)/pytest -q -x $(IN_PARALLEL) --dist load -o tmp_path_retention_policy=none \
-		tests/integration/personaldb/test_histories.py $(ARGS)
+	$(BIN)/python -m tests.faults.file_histories --histories $(HISTORIES) $(ARGS)
 
 MINUTES ?= 30
 .PHONY: cluster-proof

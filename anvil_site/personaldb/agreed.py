@@ -9,12 +9,14 @@ import json
 import os
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import cached_property
 from pathlib import Path
 from typing import Any, Final
 
 import apsw
 
 from anvil_site.personaldb.group import Head, Received
+from anvil_site.personaldb.returning import Place, changed_in
 from anvil_site.s3client.failures import CommandFailed
 from dataplane.personaldb.conversion import convert
 from dataplane.personaldb.entries import GENESIS, Kind, read_statement, sha256
@@ -26,12 +28,14 @@ from dataplane.personaldb.schema import (
     tables_of,
     write_snapshot_schema,
 )
-from dataplane.personaldb.tables import Row, Tables, apply_agreed, in_transaction, name_of, opened
+from dataplane.personaldb.tables import Tables, apply_agreed, in_transaction, name_of, opened
 
 FORMAT: Final = 1
 SUFFIX: Final = "-anvil"
 _FORMER_SENT: Final = 100
 """Requests without an answer that are remembered."""
+DAMAGE: Final = (apsw.Error, AttributeError, KeyError, TypeError, ValueError)
+"""What reading it raises where bytes were changed: any value may be missing, of another type, or no UTF-8."""
 
 _OWN_TABLES: Final = """
     CREATE TABLE _anvil_state (name TEXT PRIMARY KEY, value) WITHOUT ROWID;
@@ -53,24 +57,24 @@ class AgreedCopy:
         try:
             self.database = opened(path)
             state = dict(list(self.database.execute("SELECT name, value FROM _anvil_state")))
-        except apsw.Error as error:
+            if (found := state["format"]) != FORMAT:
+                raise CommandFailed(f"{path} has the format {found}, this version knows {FORMAT}: update Anvil")
+            self.name: str = state["name"]
+            """BUCKET/GROUP."""
+            self.group: str = state["group"]
+            self.tables: Tables = tables_of(self.database)
+        except DAMAGE as error:
             raise CommandFailed(f"{path} cannot be read ({error}): remove it, and sync into a new file") from error
-        if state["format"] != FORMAT:
-            raise CommandFailed(f"{path} has the format {state['format']}, this version knows {FORMAT}: update Anvil")
-        self.name: str = state["name"]
-        """BUCKET/GROUP."""
-        self.group: str = state["group"]
-        self.tables: Tables = tables_of(self.database)
 
     def close(self) -> None:
         self.database.close()
 
-    @property
+    @cached_property
     def schema(self) -> Schema:
         ((document,),) = list(self.database.execute("SELECT value FROM _anvil_state WHERE name = 'schema'"))
         return read_document(document)
 
-    @property
+    @cached_property
     def head(self) -> tuple[int, str]:
         """Index and hash of the last entry."""
         for number, statement in list(
@@ -79,7 +83,7 @@ class AgreedCopy:
             return number, sha256(statement)
         return 0, GENESIS
 
-    @property
+    @cached_property
     def keys(self) -> dict[str, bytes]:
         return dict(list(self.database.execute("SELECT name, public_key FROM _anvil_key")))
 
@@ -91,6 +95,7 @@ class AgreedCopy:
         if head.keys.keys() != self.keys.keys() or head.revoked != self.revoked:
             rows = [(name, key, name in head.revoked) for name, key in head.keys.items()]
             self.database.executemany("INSERT OR REPLACE INTO _anvil_key VALUES (?, ?, ?)", rows)
+            self._forget("keys")
 
     def was_sent(self, number: int, payload_hash: str) -> bool:
         """From here, though no answer came. A request that seemed lost may arrive after later ones."""
@@ -108,7 +113,7 @@ class AgreedCopy:
     def _sent(self) -> dict[str, Any]:
         return dict(list(self.database.execute("SELECT name, value FROM _anvil_state WHERE name LIKE 'sent%'")))
 
-    @property
+    @cached_property
     def live_pages(self) -> tuple[int, bytes]:
         """The last entry when both files were equal, and digests of the live one's pages; none where it is unknown."""
         found = dict(list(self.database.execute("SELECT name, value FROM _anvil_state WHERE name LIKE 'live%'")))
@@ -120,14 +125,20 @@ class AgreedCopy:
         if (number, pages) != self.live_pages:
             rows = ("live_entry", number, "live_pages", pages)
             self.database.execute("INSERT OR REPLACE INTO _anvil_state VALUES (?, ?), (?, ?)", rows)
+            self._forget("live_pages")
 
     @property
-    def brought_back(self) -> set[tuple[str, Row]]:
+    def brought_back(self) -> set[Place]:
         """Rows that others have deleted and that are still to be sent again, since they were changed here."""
         last, _ = self.live_pages
         query = "SELECT document FROM _anvil_conflict WHERE entry > ?"
         found = [json.loads(document) for (document,) in self.database.execute(query, (last,))]
-        return {(one["table"], tuple(one["key"])) for one in found if one.get("brought_back")}
+        return {(one["table"], tuple(one.get("new_key") or one["key"])) for one in found if one.get("brought_back")}
+
+    def changed_since_equal(self) -> set[Place]:
+        """By entries, since the live file was last as this one."""
+        query = "SELECT payload FROM _anvil_entry WHERE number > ? AND kind = 'changeset'"
+        return changed_in(payload for (payload,) in self.database.execute(query, (self.live_pages[0],)))
 
     def entries(self, after: int = 0) -> Iterator[tuple[int, Received]]:
         for number, *entry in self.database.execute(
@@ -167,12 +178,24 @@ class AgreedCopy:
                     convert(self.database, self.schema, schema, only_tables=True)
                     self.database.execute("UPDATE _anvil_state SET value = ? WHERE name = 'schema'", (entry.payload,))
                     self.tables = tables_of(self.database)
+                    self._forget("schema")
                 add_entry(self.database, entry)
-                lost = [(statement.index, document) for document in conflicts if entry is entries[-1]]
-                self.database.executemany("INSERT INTO _anvil_conflict (entry, document) VALUES (?, ?)", lost)
+                if conflicts and entry is entries[-1]:
+                    lost = [(statement.index, document) for document in conflicts]
+                    self.database.executemany("INSERT INTO _anvil_conflict (entry, document) VALUES (?, ?)", lost)
             self.database.execute("DELETE FROM _anvil_state WHERE name LIKE 'sent%'")
 
-        in_transaction(self.database, work)
+        try:
+            in_transaction(self.database, work)
+        except BaseException:
+            self._forget("schema")
+            raise
+        finally:
+            self._forget("head")
+
+    def _forget(self, name: str) -> None:
+        """What was read once, and has changed."""
+        vars(self).pop(name, None)
 
 
 def _former(state: Mapping[str, Any]) -> list[str]:

@@ -164,7 +164,7 @@ def _log(session: Session, path: Path, limit: int) -> None:
             if statement.kind is Kind.CHANGESET:
                 for change in changes_in(entry.payload):
                     counts[change.table] = counts.get(change.table, 0) + 1
-            what = ", ".join(f"{name}: {count}" for name, count in counts.items()) or "schema"
+            what = ", ".join(f"{name}: {count}" for name, count in counts.items()) or statement.kind.value
             moment = datetime.fromtimestamp(statement.time / 1e6, UTC)
             session.output.result(
                 shown(f"{number:>6}  {moment:%Y-%m-%d %H:%M}  {statement.author}  {what}"),

@@ -27,13 +27,13 @@ def difference_by_keys(
         ((found,),) = list(database.execute(f"SELECT count(*) FROM {rows}"))
         return int(found)
 
-    with scratch(database, name, table) as rows:
-        new = rows.differing("scratch_new", "main", "agreed")
-        database.executemany(f"{new} AND r.{number} BETWEEN ? AND ?", ranges)
-        database.executemany(f"{new} AND {of_key}", keys)
-        former = f"scratch_new.{named} r CROSS JOIN agreed.{named} o ON {rows.same_key}"
-        database.execute(f"INSERT INTO scratch_old.{named} SELECT {copied} FROM {former}")
-        came = count(f"scratch_new.{named}") - count(f"scratch_old.{named}")
-        if count(f"main.{named}") - came < count(f"agreed.{named}"):
-            database.execute(rows.differing("scratch_old", "agreed", "main"))
-        return rows.difference()
+    rows = scratch(database, name, table)
+    new = rows.differing("scratch_new", "main", "agreed")
+    database.executemany(f"{new} AND r.{number} BETWEEN ? AND ?", ranges)
+    database.executemany(f"{new} AND {of_key}", keys)
+    former = f"scratch_new.{named} r CROSS JOIN agreed.{named} o ON {rows.same_key}"
+    database.execute(f"INSERT INTO scratch_old.{named} SELECT {copied} FROM {former}")
+    came = count(f"scratch_new.{named}") - count(f"scratch_old.{named}")
+    if count(f"main.{named}") - came < count(f"agreed.{named}"):
+        database.execute(rows.differing("scratch_old", "agreed", "main"))
+    return rows.difference()

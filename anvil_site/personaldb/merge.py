@@ -9,13 +9,14 @@ Must not know: groups, files.
 from __future__ import annotations
 
 import enum
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
 import apsw
 
 from anvil_site.personaldb.referring import named_references, parents_first
+from anvil_site.personaldb.returning import Place, most_alike
 from anvil_site.personaldb.twins import refer_to_others
 from dataplane.personaldb.schema import Table
 from dataplane.personaldb.tables import (
@@ -26,6 +27,7 @@ from dataplane.personaldb.tables import (
     apply,
     apply_agreed,
     changes_in,
+    delete_row,
     difference,
     find_row,
     fits,
@@ -55,20 +57,26 @@ class Conflict:
     dropped: Any = None
     brought_back: bool = False
     """Others have deleted the row; from here they get it again."""
+    new_key: Row | None = None
 
 
-def merge(
-    database: apsw.Connection,
-    tables: Tables,
-    theirs: bytes,
-    policy: Policy,
-    brought_back: Collection[tuple[str, Row]] = (),
-) -> list[Conflict]:
-    """`theirs`: a changeset on the agreed file. `brought_back`: rows that are not new, though the agreed file lacks
-    them. In a transaction of the caller's."""
+@dataclass(frozen=True, slots=True)
+class Past:
+    """What the two files do not tell."""
+
+    brought_back: Collection[Place]
+    """Rows from here that are not new, though the agreed file lacks them."""
+    returned: Collection[Place]
+    """Rows that others bring back with their changes."""
+    received: Callable[[], Collection[Place]]
+    """Rows that others have changed since the files were equal: a program here may have written before they came."""
+
+
+def merge(database: apsw.Connection, tables: Tables, theirs: bytes, policy: Policy, past: Past) -> list[Conflict]:
+    """`theirs`: a changeset on the agreed file. In a transaction of the caller's."""
     conflicts: list[Conflict] = []
     if not fits(database, theirs):
-        conflicts += _renumber(database, tables, theirs, brought_back)
+        conflicts += _renumber(database, tables, theirs, past)
         mine = difference(database, tables)
         if mine:
             apply_agreed(database, tables, apsw.Changeset.invert(mine))
@@ -78,7 +86,47 @@ def merge(
         left_out = [(one.table, tuple(one.dropped.values())) for one in conflicts if one.what == _LEFT_OUT]
         for name, row in refer_to_others(database, tables, left_out):
             conflicts.append(_left_out(name, tables[name], row))
-    return [*conflicts, *_bring_parents_back(database, tables)]
+    conflicts += _bring_parents_back(database, tables)
+    if past.returned:
+        back = {(name, key): key for name, key in past.brought_back}
+        back |= {(one.table, one.new_key or one.key): one.key for one in conflicts if one.brought_back}
+        for (name, key), change in _unite(database, tables, theirs, back, past.returned):
+            conflicts.append(Conflict(name, key, "others have brought it back too: it has their number now"))
+            conflicts += _settle(database, tables[name], change, policy)
+    return conflicts
+
+
+def _unite(
+    database: apsw.Connection,
+    tables: Tables,
+    theirs: bytes,
+    brought_back: Mapping[Place, Row],
+    returned: Collection[Place],
+) -> Iterator[tuple[Place, Change]]:
+    """Removes rows that were brought back here, and by others under another number. With each what it changes of
+    theirs. `brought_back`: with the keys that they had before this merge."""
+    operations = {(one.table, one.key(tables[one.table])): one.operation for one in changes_in(theirs)}
+    declared = references(database, tables)
+    named = named_references(tables, declared)
+    for name, table in tables.items():
+        if not table.integer_key:
+            continue
+        coming = (key for of, key in returned if of == name and operations.get((name, key), "DELETE") != "DELETE")
+        others = {key: row for key in coming if (row := find_row(database, "main", name, table, key))}
+        for key in sorted(key for of, key in brought_back if of == name):
+            row, before = (find_row(database, file, name, table, key) for file in ("main", "agreed"))
+            is_agreed = operations.get((name, key), "INSERT" if before else "DELETE") != "DELETE"
+            if row is None or is_agreed or (twin := most_alike(table, row, others)) is None:
+                continue
+            other, former = others.pop(twin), find_row(database, "agreed", name, table, brought_back[name, key])
+            delete_row(database, name, table, key)
+            for update in (*_referring(tables, name, declared), *_referring(tables, name, named, only_new=True)):
+                database.execute(update, (*twin, *key))
+            mine = tuple(
+                other[place] if place in table.key or (former and value == former[place]) else value
+                for place, value in enumerate(row)
+            )
+            yield (name, key), Change(name, "INSERT", None, mine)
 
 
 def _settle(database: apsw.Connection, table: Table, change: Change, policy: Policy) -> Iterator[Conflict]:
@@ -116,9 +164,7 @@ def _left_out(name: str, table: Table, row: Row) -> Conflict:
     return Conflict(name, key, _LEFT_OUT, dropped=dict(zip(table.columns, row, strict=True)))
 
 
-def _renumber(
-    database: apsw.Connection, tables: Tables, theirs: bytes, brought_back: Collection[tuple[str, Row]]
-) -> Iterator[Conflict]:
+def _renumber(database: apsw.Connection, tables: Tables, theirs: bytes, past: Past) -> Iterator[Conflict]:
     """New rows from here whose numbers others gave to theirs."""
     found = changes_in(theirs)
     declared = references(database, tables)
@@ -129,26 +175,34 @@ def _renumber(
             continue
         of_table = {change.key(table): change for change in found if change.table == name}
         new = {key: change.new for key, change in of_table.items() if change.operation == "INSERT"}
-        taken = [*_given_again(database, name, table, of_table)] + [
-            key
-            for key, row in new.items()
-            if (name, key) not in brought_back
-            and find_row(database, "main", name, table, key) not in (None, row)
-            and find_row(database, "agreed", name, table, key) is None
-        ]
+        is_back = dict(_given_again(database, name, table, of_table, past))
+        for key, row in new.items():
+            here = find_row(database, "main", name, table, key)
+            if here is None or here == row or find_row(database, "agreed", name, table, key) is not None:
+                continue
+            if (name, key) not in past.brought_back:
+                is_back[key] = False
+            elif (name, key) not in past.returned or most_alike(table, here, {key: row or ()}) is None:
+                is_back[key] = True
+        taken = list(is_back)
         for parent in _extended(tables, name, [*declared, *named]):
             taken = [key for key in taken if find_row(database, "main", parent, tables[parent], key) is None]
         if not taken:
             continue
         column = name_of(table.columns[table.key[0]])
-        ((highest,),) = list(database.execute(f"SELECT max({column}) FROM main.{name_of(name)}"))
+        highest = [
+            number
+            for file in ("main", "agreed")  # the number of a row that was deleted here would make it an edit of that
+            for (number,) in database.execute(f"SELECT coalesce(max({column}), 0) FROM {file}.{name_of(name)}")
+        ]
         referring = [*_referring(tables, name, declared), *_referring(tables, name, named, only_new=True)]
-        following = max([highest, *(key[0] for key in new)]) + 1
+        following = max([*highest, *(key[0] for key in new)]) + 1
         for number, (old,) in enumerate(taken, following):
             database.execute(f"UPDATE main.{name_of(name)} SET {column} = ? WHERE {column} = ?", (number, old))
             for update in referring:
                 database.execute(update, (number, old))
-            yield Conflict(name, (old,), f"others have a row of this number too: the one from here is {number} now")
+            what = f"others have a row of this number too: the one from here is {number} now"
+            yield Conflict(name, (old,), what, brought_back=is_back[old,], new_key=(number,))
         if list(database.execute("SELECT 1 FROM main.sqlite_schema WHERE name = 'sqlite_sequence'")):
             last = following + len(taken) - 1
             database.execute("UPDATE main.sqlite_sequence SET seq = max(seq, ?) WHERE name = ?", (last, name))
@@ -183,9 +237,11 @@ def _referring(tables: Tables, parent: str, found: Sequence[Reference], *, only_
                 yield update
 
 
-def _given_again(database: apsw.Connection, name: str, table: Table, theirs: Mapping[Row, Change]) -> Iterator[Row]:
+def _given_again(
+    database: apsw.Connection, name: str, table: Table, theirs: Mapping[Row, Change], past: Past
+) -> Iterator[tuple[Row, bool]]:
     """Numbers of rows that both sides seem to have changed, while one has deleted the row and made a new one: SQLite
-    gives the highest number again, unless the table says AUTOINCREMENT."""
+    gives the highest number again, unless the table says AUTOINCREMENT. With each: whether the old row is here."""
     column, rows = name_of(table.columns[table.key[0]]), name_of(name)
     if _numbers_once(database, name):
         return
@@ -201,12 +257,14 @@ def _given_again(database: apsw.Connection, name: str, table: Table, theirs: Map
             continue
         behind = f"SELECT {column} FROM agreed.{rows} WHERE {column} > ? ORDER BY {column}"
         if _is_another(agreed, here, table):
-            kept = (number for (number,) in database.execute(behind, key) if _is_kept(database, name, table, (number,)))
-            if next(kept, None) is None:
-                yield key
+            # A higher row shows that it is an edit, but only one that was here all the time.
+            late = {*past.received(), *past.brought_back}
+            higher = (one for one in database.execute(behind, key) if (name, one) not in late)
+            if not any(_is_kept(database, name, table, one) for one in higher):
+                yield key, False
                 continue
         if _is_another(agreed, there, table) and all(number in theirs for number in database.execute(behind, key)):
-            yield key
+            yield key, True
 
 
 def _numbers_once(database: apsw.Connection, name: str) -> bool:

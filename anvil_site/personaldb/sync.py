@@ -17,6 +17,7 @@ from anvil_site.personaldb.agreed import AgreedCopy, beside, make_agreed_copy, m
 from anvil_site.personaldb.group import Group, Head, Received
 from anvil_site.personaldb.merge import Conflict, Policy
 from anvil_site.personaldb.restore import Moment, bring_back, write_former
+from anvil_site.personaldb.returning import flagged
 from anvil_site.personaldb.taking import open_live, take
 from anvil_site.personaldb.touched import find_changes
 from anvil_site.s3client.failures import CommandFailed, RefusedAlways
@@ -217,14 +218,14 @@ class SharedFile:
             return self._send(agreed) if self._submit(agreed, Kind.SCHEMA, found.schema.document()) else None
         if len(found.changes) > MOST_AT_ONCE:
             return self._send_parts(agreed, found.changes)
-        if found.changes and not self._submit(agreed, Kind.CHANGESET, found.changes):
+        if found.changes and not self._submit(agreed, Kind.CHANGESET, flagged(found.changes, agreed.brought_back)):
             return None
         agreed.remember_live_pages(found.pages)
         return len(found.changes)
 
     def _send_parts(self, agreed: AgreedCopy, changes: bytes) -> int | None:
         for part in parts(changes, PART_BYTES):
-            if not self._submit(agreed, Kind.CHANGESET, part):
+            if not self._submit(agreed, Kind.CHANGESET, flagged(part, agreed.brought_back)):
                 return None
         rest = self._send(agreed)  # rows that were in each other's way
         return None if rest is None else len(changes) + rest

@@ -9,8 +9,8 @@ from __future__ import annotations
 import json
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import asdict
-from functools import partial
+from dataclasses import fields
+from functools import cache, partial
 from itertools import groupby
 from pathlib import Path
 
@@ -18,7 +18,8 @@ import apsw
 
 from anvil_site.personaldb.agreed import AgreedCopy
 from anvil_site.personaldb.group import Received
-from anvil_site.personaldb.merge import Conflict, Policy, merge
+from anvil_site.personaldb.merge import Conflict, Past, Policy, merge
+from anvil_site.personaldb.returning import returned_in
 from anvil_site.s3client.failures import CommandFailed
 from dataplane.personaldb.conversion import convert
 from dataplane.personaldb.entries import Kind, read_statement
@@ -72,7 +73,8 @@ def _merged_until(live: apsw.Connection) -> tuple[int, list[str]]:
 
 
 def _documents(conflicts: Sequence[Conflict]) -> list[str]:
-    return [json.dumps(asdict(one), default=repr) for one in conflicts]
+    names = [field.name for field in fields(Conflict)]
+    return [json.dumps({name: getattr(one, name) for name in names}, default=repr) for one in conflicts]
 
 
 def _is_own(agreed: AgreedCopy, entry: Received) -> bool:
@@ -98,16 +100,17 @@ def _bring_in(
     live: apsw.Connection, path: Path, agreed: AgreedCopy, segment: Sequence[Received], policy: Policy
 ) -> list[Conflict]:
     """Into the live file."""
-    last, here = read_statement(segment[-1].statement).index, read_schema(live)
+    last = read_statement(segment[-1].statement).index
     kind = read_statement(segment[0].statement).kind
     if kind in (Kind.RENEWAL, Kind.SNAPSHOT):
         return []
     if kind is Kind.SCHEMA:
         _bring_schema(live, path, agreed.schema, read_document(segment[0].payload), last)
         return []
-    theirs = joined([entry.payload for entry in segment])
-    merging = partial(merge, policy=policy, brought_back=agreed.brought_back)
-    if here == agreed.schema:
+    payloads = [entry.payload for entry in segment]
+    theirs, past = joined(payloads), Past(agreed.brought_back, returned_in(payloads), cache(agreed.changed_since_equal))
+    merging = partial(merge, policy=policy, past=past)
+    if (here := read_schema(live)) == agreed.schema:
         return _merge(path, agreed.path, theirs, last, merging)
     with tempfile.TemporaryDirectory(dir=path.absolute().parent, prefix=f".{path.name}-") as folder:
         former = Path(folder) / "former"

@@ -1,23 +1,25 @@
 """Whether the agreed copy is what the group agreed on, found out without a network.
 
-Each entry must follow the one before it and be signed by a key that the copy knows; the rows must be those that all
-entries together make. Must not know: the command line.
+Each entry must follow the one before it and be signed by a key that the copy knows; schema and rows must be those that
+all entries together make. Must not know: the command line.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 import apsw
 
-from anvil_site.personaldb.agreed import AgreedCopy, beside
+from anvil_site.personaldb.agreed import DAMAGE, AgreedCopy, beside
 from anvil_site.personaldb.replay import Replay
-from dataplane.personaldb.entries import BadEntry
-from dataplane.personaldb.schema import NotShareable
-from dataplane.personaldb.tables import changes_in, compare_with, difference, opened
+from anvil_site.personaldb.taking import open_live
+from dataplane.personaldb.entries import BadEntry, key_name
+from dataplane.personaldb.schema import NotShareable, Table, read_schema
+from dataplane.personaldb.tables import compare_with, difference
 
 _NAMED: Final = 10
 """Rows that are not right."""
@@ -25,6 +27,8 @@ _NAMED: Final = 10
 
 @dataclass(frozen=True, slots=True)
 class Verified:
+    """Where there are faults nothing else is told."""
+
     entries: int
     keys: tuple[str, ...]
     unsent: int
@@ -34,41 +38,82 @@ class Verified:
 
 def verify(path: Path) -> Verified:
     """Raises `CommandFailed` where there is no agreed copy."""
-    agreed = AgreedCopy(beside(path))
-    try:
-        faults = tuple(_faults(agreed))
-        unsent = 0
-        if path.exists() and not faults:
-            live = opened(path, agreed=agreed.path)
-            unsent = len(changes_in(difference(live, agreed.tables)))
-            live.close()
-        return Verified(agreed.head[0], tuple(agreed.keys), unsent, faults)
-    finally:
-        agreed.close()
+    with closing(AgreedCopy(beside(path))) as agreed:
+        faults: list[str] = []
+        try:
+            faults.extend(_faults(agreed))
+        except DAMAGE as error:
+            faults.append(f"{agreed.path} is damaged: {error}")
+        if faults:
+            return Verified(0, (), 0, tuple(faults))
+        return Verified(agreed.head[0], tuple(agreed.keys), _unsent(path, agreed) if path.exists() else 0, ())
+
+
+def _unsent(path: Path, agreed: AgreedCopy) -> int:
+    """In tables whose schema is as it was agreed."""
+    with closing(open_live(path, agreed.path)) as live:
+        same = {name for _, name, _ in _table_statements(live) & set(agreed.schema.statements)}
+        changes = difference(live, {name: table for name, table in agreed.tables.items() if name in same})
+        return sum(1 for _ in apsw.Changeset.iter(changes))
 
 
 def _faults(agreed: AgreedCopy) -> Iterator[str]:
     for (text,) in list(agreed.database.execute("PRAGMA integrity_check(5)")):
         if text != "ok":
             yield f"{agreed.path}: {text}"
-    database = apsw.Connection("", flags=apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE | apsw.SQLITE_OPEN_URI)
-    replay = Replay(database, agreed.group, agreed.keys)
+    for name, key in agreed.keys.items():
+        if key_name(key) != name:
+            yield f"key {name}: it is not the one of this name"
+    flags = apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE | apsw.SQLITE_OPEN_URI
+    with closing(apsw.Connection("", flags=flags)) as database:
+        replay = Replay(database, agreed.group, agreed.keys)
+        if fault := _fault_of_chain(agreed, replay):
+            yield fault
+        elif agreed.schema != replay.schema or _table_statements(agreed.database) != _table_statements(database):
+            yield "the schema is not what was agreed"
+        else:
+            yield from _wrong_rows(agreed, database)
+
+
+def _fault_of_chain(agreed: AgreedCopy, replay: Replay) -> str | None:
+    """The first."""
     revoked, vouched = agreed.revoked, 0
+    kinds = dict(list(agreed.database.execute("SELECT number, CAST(quote(kind) AS BLOB) FROM _anvil_entry")))
     try:
         for number, entry in agreed.entries():
-            if replay.add(number, entry).key not in revoked:
+            if not isinstance(entry.payload, bytes):
+                return f"entry {number}: its changes are not those that were agreed"
+            statement = replay.add(number, entry)
+            if kinds[number] != f"'{statement.kind}'".encode():
+                return f"entry {number}: it is listed as another kind than {statement.kind}"
+            if statement.key not in revoked:
                 vouched = number
     except (BadEntry, NotShareable) as fault:
-        yield str(fault)
-        return
+        return str(fault)
+    except DAMAGE as error:
+        return f"entry {replay.index + 1 if replay.index else min(kinds, default=1)}: it cannot be read: {error}"
     if vouched < replay.index:
-        yield f"entry {vouched + 1} and later: only a revoked key has signed them; sync, and verify again"
-        return
-    compare_with(database, agreed.path)
-    wrong = changes_in(difference(database, agreed.tables))
-    database.close()
-    for change in wrong[:_NAMED]:
-        key = ", ".join(map(repr, change.key(agreed.tables[change.table])))
-        yield f"table {change.table!r}, row {key}: it is not what was agreed"
-    if len(wrong) > _NAMED:
-        yield f"{len(wrong) - _NAMED} more rows are not what was agreed"
+        return f"entry {vouched + 1} and later: only a revoked key has signed them; sync, and verify again"
+    return None
+
+
+def _wrong_rows(agreed: AgreedCopy, replayed: apsw.Connection) -> Iterator[str]:
+    compare_with(replayed, agreed.path)
+    count = 0
+    for count, change in enumerate(apsw.Changeset.iter(difference(replayed, agreed.tables)), 1):
+        if count <= _NAMED:
+            yield f"table {change.name!r}, {_row_of(change, agreed.tables[change.name])}: it is not what was agreed"
+    if count > _NAMED:
+        yield f"{count - _NAMED} more rows are not what was agreed"
+
+
+def _row_of(change: apsw.TableChange, table: Table) -> str:
+    try:
+        row = change.old or change.new or ()
+    except UnicodeDecodeError:
+        return "a row with a text that is no UTF-8"
+    return "row " + ", ".join(repr(row[place]) for place in table.key)
+
+
+def _table_statements(database: apsw.Connection) -> set[tuple[str, str, str]]:
+    return {statement for statement in read_schema(database).statements if statement[0] == "table"}

@@ -91,18 +91,27 @@ def check_entry(
     text: str, signature: bytes, keys: Mapping[str, bytes], *, group: str, index: int, previous: str
 ) -> Statement:
     """The statement, if it is the one that follows `previous` and a known key has signed it. Raises `BadEntry`."""
-    found = read_statement(text)
+    try:
+        found = read_statement(text)
+    except BadEntry as error:
+        raise BadEntry(f"entry {index}: {error}") from error
     if (found.group, found.index) != (group, index):
         raise BadEntry(f"entry {index}: another one stands in its place, {found.index} of the group {found.group}")
     if found.previous != previous:
         raise BadEntry(f"entry {index}: it does not follow entry {index - 1}, which was changed or replaced")
     if found.key not in keys:
         raise BadEntry(f"entry {index}: it is signed by the key {found.key}, which is unknown")
-    try:
-        Ed25519PublicKey.from_public_bytes(keys[found.key]).verify(signature, text.encode())
-    except InvalidSignature:
-        raise BadEntry(f"entry {index}: the signature does not fit: it was changed after it was agreed") from None
+    if not is_signed(text, signature, keys[found.key]):
+        raise BadEntry(f"entry {index}: the signature does not fit: it was changed after it was agreed")
     return found
+
+
+def is_signed(text: str, signature: bytes, public_key: bytes) -> bool:
+    try:
+        Ed25519PublicKey.from_public_bytes(public_key).verify(signature, text.encode())
+    except InvalidSignature:
+        return False
+    return True
 
 
 def object_name(kind: Kind, payload_hash: str) -> str:

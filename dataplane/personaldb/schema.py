@@ -23,6 +23,12 @@ _MADE_FIRST: Final = ("table", "index", "view", "trigger")
 _REFUSED: Final = frozenset(
     (apsw.SQLITE_ATTACH, apsw.SQLITE_DETACH, apsw.SQLITE_PRAGMA, apsw.SQLITE_CREATE_VTABLE, apsw.SQLITE_DROP_TABLE)
 )
+_TABLE_STATEMENTS: Final = (
+    "SELECT sql FROM main.sqlite_schema WHERE type = 'table' "
+    f"AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '{OWN_PREFIX}*' ORDER BY name"
+)
+_described: Final[dict[tuple[Any, ...], dict[str, Table]]] = {}
+"""The last tables, by the statements that make them: a sync asks for them several times, a replay for each entry."""
 
 
 class NotShareable(ValueError):
@@ -129,7 +135,12 @@ def set_numbers(database: apsw.Connection, schema: Schema) -> None:
 
 def tables_of(database: apsw.Connection) -> dict[str, Table]:
     """Those of the main file that are synced. Raises `NotShareable` where one cannot be."""
-    return dict(_tables(database))
+    statements = tuple(database.execute(_TABLE_STATEMENTS))
+    if (found := _described.get(statements)) is None:
+        found = dict(_tables(database))
+        _described.clear()
+        _described[statements] = found
+    return dict(found)
 
 
 def _tables(database: apsw.Connection) -> Iterator[tuple[str, Table]]:

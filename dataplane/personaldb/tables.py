@@ -7,7 +7,6 @@ groups, conflicts of people.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeVar
@@ -91,7 +90,8 @@ def difference(database: apsw.Connection, tables: Tables, touched: Touched | Non
             whole.append(name)
         elif ranges is None or ranges:
             found.append(_difference_of_rows(database, name, table, ranges))
-    found.append(_difference(database, "main", "agreed", whole))
+    if whole:
+        found.append(_difference(database, "main", "agreed", whole))
     return joined([changes for changes in found if changes])
 
 
@@ -123,10 +123,10 @@ def _difference(database: apsw.Connection, new: str, old: str, names: Iterable[s
 def _difference_of_rows(database: apsw.Connection, name: str, table: Table, ranges: Sequence[Range] | None) -> bytes:
     key = name_of(table.columns[table.key[0]])
     within = "" if ranges is None else f"AND r.{key} BETWEEN ? AND ?"
-    with scratch(database, name, table) as rows:
-        for copy, file, other in (("scratch_new", "main", "agreed"), ("scratch_old", "agreed", "main")):
-            database.executemany(rows.differing(copy, file, other) + within, [()] if ranges is None else ranges)
-        return rows.difference()
+    rows = scratch(database, name, table)
+    for copy, file, other in (("scratch_new", "main", "agreed"), ("scratch_old", "agreed", "main")):
+        database.executemany(rows.differing(copy, file, other) + within, [()] if ranges is None else ranges)
+    return rows.difference()
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,19 +153,15 @@ class Scratch:
         return _difference(self.database, "scratch_new", "scratch_old", [self.name])
 
 
-@contextmanager
-def scratch(database: apsw.Connection, name: str, table: Table) -> Iterator[Scratch]:
+def scratch(database: apsw.Connection, name: str, table: Table) -> Scratch:
+    """Once for a table and a connection: its rows go with that."""
     columns = ", ".join(map(name_of, table.columns))
     key = [name_of(table.columns[place]) for place in table.key]
     same_key = " AND ".join(f"o.{column} = r.{column} COLLATE BINARY" for column in key)
     same = " AND ".join([same_key, *(f"o.{one} IS r.{one} COLLATE BINARY" for one in map(name_of, table.columns))])
     for copy in ("scratch_new", "scratch_old"):
         database.execute(f"CREATE TABLE {copy}.{name_of(name)} ({columns}, PRIMARY KEY ({', '.join(key)}))")
-    try:
-        yield Scratch(database, name, columns, same, same_key)
-    finally:
-        for copy in ("scratch_new", "scratch_old"):
-            database.execute(f"DROP TABLE {copy}.{name_of(name)}")
+    return Scratch(database, name, columns, same, same_key)
 
 
 def parts(changeset: bytes, most: int) -> Iterator[bytes]:

@@ -1,0 +1,72 @@
+"""Rows that one has deleted and another brings back, by a change or a reference.
+
+Where the number was given again meanwhile the row returns under another, and two people may choose different ones. So
+that it is not there twice, changesets tell such rows from new ones by SQLite's flag for indirect changes, which has no
+effect on applying them. Must not know: files, groups, policies.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Any
+
+import apsw
+
+from dataplane.personaldb.schema import Table
+from dataplane.personaldb.tables import Row, joined
+
+Place = tuple[str, Row]
+"""A table, and a primary key."""
+
+
+def flagged(changeset: bytes, brought_back: Collection[Place]) -> bytes:
+    """The same, but for the flag of these rows."""
+    if not brought_back:
+        return changeset
+    found = []
+    for change in apsw.Changeset.iter(changeset):
+        builder = apsw.ChangesetBuilder()  # type: ignore[no-untyped-call]
+        builder.add_change(change)
+        alone = bytearray(builder.output())
+        builder.close()
+        if change.op == "INSERT" and _place(change) in brought_back:
+            # `T`, the count of columns as a varint, a byte for each, the table's name, 0, the operation, the flag
+            count = change.column_count
+            alone[alone.index(0, 1 + (1 if count < 128 else 2) + count) + 2] = 1
+        found.append(bytes(alone))
+    return joined(found)
+
+
+def returned_in(changesets: Iterable[bytes]) -> set[Place]:
+    return {place for change in _changes(changesets) if change.indirect and (place := _place(change))}
+
+
+def changed_in(changesets: Iterable[bytes]) -> set[Place]:
+    """Rows that have a number."""
+    return {place for change in _changes(changesets) if (place := _place(change))}
+
+
+def most_alike(table: Table, row: Row, others: Mapping[Row, Row]) -> Row | None:
+    """The key of the one that shares most values with it, and one at least."""
+
+    def shared(key: Row) -> int:
+        pairs = enumerate(zip(row, others[key], strict=True))
+        return sum(one is not None and one == other for place, (one, other) in pairs if place not in table.key)
+
+    found = max(sorted(others), key=shared, default=None)
+    return found if found is not None and shared(found) else None
+
+
+def _changes(changesets: Iterable[bytes]) -> Iterator[Any]:
+    for changeset in changesets:
+        yield from apsw.Changeset.iter(changeset)
+
+
+def _place(change: Any) -> Place | None:
+    """None where the key is no number, or a value cannot be read."""
+    try:
+        row = change.old or change.new
+    except UnicodeDecodeError:  # programs may store texts that are none
+        return None
+    key = tuple(row[place] for place in change.pk_columns)
+    return (change.name, key) if len(key) == 1 and isinstance(key[0], int) else None
