@@ -10,7 +10,7 @@ COPY requirements/build.txt requirements/base.txt requirements/embedded.txt requ
     requirements/select.txt requirements/extract.txt requirements/base.in requirements/embedded.in \
     requirements/redis.in requirements/relations.in requirements/select.in requirements/extract.in \
     requirements/personaldb.txt requirements/personaldb.in requirements/tracing.txt requirements/tracing.in \
-    requirements/redis.txt requirements/
+    requirements/redis.txt requirements/embeddings.in requirements/
 RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes \
     -r requirements/build.txt -r requirements/base.txt -r requirements/embedded.txt \
     -r requirements/relations.txt -r requirements/select.txt -r requirements/extract.txt \

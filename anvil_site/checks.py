@@ -31,7 +31,8 @@ _KNOWN_SECRETS = ("changeme", "change-me", "change_me", "password", "secret-key"
 
 
 def register() -> None:
-    for check in (check_options, check_storage_paths, check_routing, check_relations, check_engines, check_redis):
+    extras = (check_redis, check_model)
+    for check in (check_options, check_storage_paths, check_routing, check_relations, check_engines, *extras):
         checks.register(check, TAG)
 
 
@@ -163,3 +164,17 @@ def check_redis(**_: Any) -> list[checks.CheckMessage]:
     return [
         checks.Error(f"CACHE_BACKEND is redis, and its client is not installed. Install it: {install}", id="anvil.E007")
     ]
+
+
+def check_model(**_: Any) -> list[checks.CheckMessage]:
+    """E008: the model in EMBEDDINGS_FOLDER lacks a file, or the extra that runs it."""
+    try:
+        folder = load_options(os.environ).embeddings_folder
+    except BadOptions:
+        return []
+    if folder is None:
+        return []
+    from dataplane.search.local_embeddings import what_is_missing  # noqa: PLC0415  most commands do without it
+
+    missing = what_is_missing(folder)
+    return [] if missing is None else [checks.Error(f"EMBEDDINGS_FOLDER: {missing}.", id="anvil.E008")]

@@ -58,7 +58,7 @@ def contradictions(options: Options) -> list[str]:
                     f"ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS: {key_id!r} is also the current key's id; "
                     "give the new key another ANVIL_SECRET_ENCRYPTION_KEY_ID"
                 )
-    problems += _cluster_problems(options)
+    problems += _cluster_problems(options) + _model_problems(options)
     if options.cache_backend == "redis" and options.redis_url is None:
         problems.append("REDIS_URL is missing: CACHE_BACKEND is redis")
     if options.api_listen.port != 0 and options.api_listen.port == options.admin_listen.port:
@@ -101,6 +101,12 @@ def _cluster_problems(options: Options) -> list[str]:
     if options.cross_region == "proxy" and options.cluster_secret is None:
         problems.append("CLUSTER_SECRET is missing: CROSS_REGION is proxy, and regions authenticate with the secret")
     return problems
+
+
+def _model_problems(options: Options) -> list[str]:
+    if options.embeddings_folder is not None and options.embeddings_url is not None:
+        return [f"EMBEDDINGS_FOLDER: {options.embeddings_folder} is set beside EMBEDDINGS_URL; leave one of them out"]
+    return []
 
 
 def _path_problems(paths: Sequence[Path]) -> list[str]:

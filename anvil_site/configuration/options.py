@@ -441,13 +441,22 @@ class Options(DataOptions):
         "A server with OpenAI's interface for embeddings, as http://127.0.0.1:11434/v1/embeddings. It gets the texts "
         "of all documents in text indexes, for searches by meaning. Set it on every node.",
     )
+    embeddings_folder: Path | None = _option(
+        "EMBEDDINGS_FOLDER",
+        kinds.PATH,
+        "",
+        "In place of a server: a folder with a model's tokenizer.json and model.onnx or onnx/model.onnx, which the "
+        "node runs itself. Needs the extra `embeddings`; the steward and each worker that uses it load the model. Set "
+        "it on every node.",
+    )
     embeddings_model: str = _option(
         "EMBEDDINGS_MODEL",
         kinds.TEXT,
         "",
-        "The model that it is asked for. With another name all documents are embedded anew.",
+        "The model that the server is asked for; that of a folder is called like the folder unless this names it. With "
+        "another name all documents are embedded anew.",
     )
-    embeddings_key: str = _option("EMBEDDINGS_KEY", kinds.TEXT, "", "The API key that it wants.", secret=True)
+    embeddings_key: str = _option("EMBEDDINGS_KEY", kinds.TEXT, "", "The API key that the server wants.", secret=True)
     embeddings_timeout_seconds: float = _option(
         "EMBEDDINGS_TIMEOUT_SECONDS",
         kinds.seconds(0.1, 600),

@@ -1,4 +1,4 @@
-"""Vectors of indexed documents: by the server that the operator has named, and none without one."""
+"""Vectors of indexed documents: by the server or the model that the operator has named, and none without one."""
 
 from __future__ import annotations
 
@@ -9,13 +9,16 @@ from anvil_site.configuration.options import Options
 from dataplane.jobs.embed_documents import EmbedDocuments
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.search.document_vectors import DocumentVectors
-from dataplane.search.embeddings import Embeddings, EmbeddingServer
+from dataplane.search.embeddings import Embedder, Embeddings, EmbeddingServer
+from dataplane.search.local_embeddings import LocalEmbeddings
 from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob, TaskKind
 
 REMAINS_EVERY_SECONDS = 30.0
 
 
-def embeddings_of(options: Options) -> Embeddings | None:
+def embeddings_of(options: Options) -> Embedder | None:
+    if options.embeddings_folder is not None:
+        return LocalEmbeddings(options.embeddings_folder, options.embeddings_model, options.embeddings_text_characters)
     if options.embeddings_url is None:
         return None
     return Embeddings(

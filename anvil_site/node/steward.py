@@ -151,7 +151,7 @@ def _of_events(
     embedding_jobs, embedding_tasks = stack.enter_context(embedding(options, pool))
     projecting = projections_job(engine, keeper, stack)
     words = stack.enter_context(document_words(options, pool))
-    indexing = IndexDocuments(pool, engine.objects, words, embeds=options.embeddings_url is not None)
+    indexing = IndexDocuments(pool, engine.objects, words, embeds=bool(embedding_tasks))
     jobs = [notifications, replicating, projecting, indexing.periodic_job(keeper), *embedding_jobs]
     return jobs, [notify_webhook, *replicate, *embedding_tasks]
 

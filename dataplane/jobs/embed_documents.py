@@ -1,4 +1,4 @@
-"""EmbedDocuments: keeps the vectors of indexed documents up to date with their texts, by the operator's server.
+"""EmbedDocuments: keeps the vectors of indexed documents up to date with their texts, by the operator's model.
 
 A generation of an index that is complete is gone through once; then the builder tells which documents have changed, in
 the transactions that write them. While the server is away its tasks wait, and searches by words go on. Must not know:
@@ -23,7 +23,7 @@ from dataplane.metadata.tasks.task_enqueue import NewTask
 from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.metadata.vectors.values import NewVector, Wanted
 from dataplane.search.document_vectors import DocumentVectors, of_object, written_of
-from dataplane.search.embeddings import TEXTS_AT_ONCE, Embeddings, EmbeddingsUnavailable, TextRefused
+from dataplane.search.embeddings import TEXTS_AT_ONCE, Embedder, EmbeddingsUnavailable, TextRefused, check
 from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, Payload, PeriodicJob, Postponed, TaskKind
 from dataplane.tasks.rules import Backoff, RetryPolicy
 
@@ -38,12 +38,12 @@ REST: Final = Backoff(first_seconds=1.0, factor=2.0, most_seconds=300.0)
 
 
 class EmbedDocuments:
-    def __init__(self, pool: MetadataPool, embeddings: Embeddings, *, clock: Clock = SYSTEM_CLOCK) -> None:
+    def __init__(self, pool: MetadataPool, embeddings: Embedder, *, clock: Clock = SYSTEM_CLOCK) -> None:
         self._embeddings = embeddings
         self._clock = clock
         self._indexes = IndexRows(pool)
         self._documents = EmbeddedRows(pool)
-        self._vectors = DocumentVectors(pool, embeddings.server.model)
+        self._vectors = DocumentVectors(pool, embeddings.model)
         self._tasks = TaskRows(pool, "")
         self._seen: dict[int, int] = {}
         self._failures = 0
@@ -116,7 +116,7 @@ class EmbedDocuments:
         keys = [key for key, time in written.items() if made_of.get(key) != time]
         for start in range(0, len(keys), TEXTS_AT_ONCE):
             some = keys[start : start + TEXTS_AT_ONCE]
-            texts = await self._documents.texts(index, some, self._embeddings.server.text_characters)
+            texts = await self._documents.texts(index, some, self._embeddings.text_characters)
             await self._put(index, [document for document in texts if document.text.strip()])
 
     async def _put(self, index: TextIndex, documents: Sequence[DocumentText]) -> None:
@@ -126,7 +126,7 @@ class EmbedDocuments:
             made = await self._embeddings.of([document.text for document in documents])
         except TextRefused as error:
             if len(documents) == 1:
-                await self._embeddings.check()
+                await check(self._embeddings)
                 await self._documents.say_why(index, documents[0], f"it is found by its words only: {error}")
                 return
             half = len(documents) // 2

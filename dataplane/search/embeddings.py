@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from math import isfinite
-from typing import Any, Final
+from typing import Any, Final, Protocol
 from urllib.parse import urlsplit
 
 from dataplane.transport.http_call import Answer, HttpCall, Unreached
@@ -27,11 +27,37 @@ _NO_KEY: Final = (401, 403)
 
 
 class EmbeddingsUnavailable(Exception):
-    """Why the server gives no vectors now: for operators, not for those who search."""
+    """Why the model gives no vectors now: for operators, not for those who search."""
 
 
 class TextRefused(Exception):
     """Why one of the texts gets no vector, however often it is sent."""
+
+
+class Embedder(Protocol):
+    """A model, wherever it runs."""
+
+    model: str
+    """Its name: vectors that were made under another one are made anew."""
+    text_characters: int
+
+    async def of(self, texts: Sequence[str]) -> list[list[float]]:
+        """One of each, in order; up to `TEXTS_AT_ONCE`. Raises `EmbeddingsUnavailable`, `TextRefused`."""
+        ...
+
+    def close(self) -> None: ...
+
+
+async def check(embedder: Embedder) -> None:
+    """Where a text was refused: raises `EmbeddingsUnavailable` if every one is."""
+    try:
+        await embedder.of(["text"])
+    except TextRefused as error:
+        raise EmbeddingsUnavailable(f"it refuses every text: {error}") from error
+
+
+def is_comparable(vector: Sequence[float]) -> bool:
+    return 0 < len(vector) <= MAX_DIMENSION and all(map(isfinite, vector)) and any(vector)
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +80,7 @@ class Embeddings:
 
     def __init__(self, server: EmbeddingServer) -> None:
         self.server = server
+        self.model, self.text_characters = server.model, server.text_characters
         self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="embeddings")
 
     def close(self) -> None:
@@ -84,13 +111,6 @@ class Embeddings:
             raise EmbeddingsUnavailable(self._said(answer))
         return _read(answer.body, len(texts))
 
-    async def check(self) -> None:
-        """Where a text was refused: raises `EmbeddingsUnavailable` if the server refuses every one."""
-        try:
-            await self.of(["text"])
-        except TextRefused as error:
-            raise EmbeddingsUnavailable(f"it refuses every text: {error}") from error
-
     def _said(self, answer: Answer) -> str:
         said = answer.body[:300].decode(errors="replace")
         if self.server.key:
@@ -106,7 +126,6 @@ def _read(answer: bytes, count: int) -> list[list[float]]:
         reason = f"its answer is not that of OpenAI's interface for {count} texts: {answer[:100]!r}"
         raise EmbeddingsUnavailable(reason) from error
     for vector in vectors:
-        is_fit = 0 < len(vector) <= MAX_DIMENSION and all(map(isfinite, vector)) and any(vector)
-        if not is_fit or len(vector) != len(vectors[0]):
+        if not is_comparable(vector) or len(vector) != len(vectors[0]):
             raise EmbeddingsUnavailable(f"a vector of {len(vector)} numbers cannot be compared: {str(vector)[:60]}")
     return vectors

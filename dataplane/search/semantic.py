@@ -13,7 +13,7 @@ from dataplane.contracts import BucketRecord
 from dataplane.errors import IndexNotReady, InvalidArgument
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.search.document_vectors import DocumentVectors
-from dataplane.search.embeddings import Embeddings, EmbeddingsUnavailable, TextRefused
+from dataplane.search.embeddings import Embedder, EmbeddingsUnavailable, TextRefused
 from dataplane.search.hybrid import HybridSearch
 from dataplane.search.searches import Searches
 
@@ -25,8 +25,8 @@ _ELSE: Final = "Search without `semantic`, or try again later."
 class SemanticSearches:
     """One per process."""
 
-    def __init__(self, pool: MetadataPool, embeddings: Embeddings) -> None:
-        self._vectors = DocumentVectors(pool, embeddings.server.model)
+    def __init__(self, pool: MetadataPool, embeddings: Embedder) -> None:
+        self._vectors = DocumentVectors(pool, embeddings.model)
         self._embeddings = embeddings
 
     async def search(self, searches: Searches, bucket: BucketRecord, text: str) -> HybridSearch:

@@ -42,7 +42,7 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
         "enqueues the tasks for existing objects",
     ),
     TaskKind.EMBED_DOCUMENTS: (
-        "a [text index](../operate/search.md#words), with `EMBEDDINGS_URL`",
+        "a [text index](../operate/search.md#words), with `EMBEDDINGS_URL` or `EMBEDDINGS_FOLDER`",
         "gets vectors of up to 256 documents",
     ),
 }

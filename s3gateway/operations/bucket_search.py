@@ -42,7 +42,9 @@ async def page_of(call: Call, query: Query) -> Page:
         searches = await hybrid_search(call, query.near, searches_of(call))
     elif query.semantic:
         if call.services.semantic is None:
-            raise InvalidArgument("semantic", "true", "this store has no model; its operators set EMBEDDINGS_URL")
+            raise InvalidArgument(
+                "semantic", "true", "this store has no model; its operators set EMBEDDINGS_URL or EMBEDDINGS_FOLDER"
+            )
         searches = await call.services.semantic.search(searches_of(call), call.bucket, query.semantic)
     return await searches.page(call.bucket, query, await _reader(call, query))
 

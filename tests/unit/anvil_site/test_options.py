@@ -162,6 +162,7 @@ def test_earlier_keys_still_open_and_may_not_shadow_the_current_one() -> None:
             "GLOBAL_DATABASE_URL",
         ),
         ({"CACHE_BACKEND": "redis"}, "REDIS_URL"),
+        ({"EMBEDDINGS_FOLDER": "/model", "EMBEDDINGS_URL": "http://models.example.com/v1"}, "EMBEDDINGS_FOLDER"),
         ({"JWT_SECRET": "short"}, "JWT_SECRET"),
         ({"STORAGE_PATH": "/a,/a/b"}, "STORAGE_PATH"),
         ({"STORAGE_PATH": "/a,/a"}, "STORAGE_PATH"),

@@ -1,0 +1,105 @@
+"""`LocalEmbeddings`: vectors of texts, by a model in a folder of the node. Nothing is downloaded, and nothing sent.
+
+The folder is laid out as sentence-transformers publishes models for ONNX Runtime. Must not know: what the texts are of,
+where vectors are kept.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Any, Final
+
+from dataplane.search.embeddings import EmbeddingsUnavailable, TextRefused, is_comparable
+
+MAX_TOKENS: Final = 512
+"""Also for models that take more: memory and time grow with the square of it."""
+_NEEDED: Final = ("onnxruntime", "tokenizers", "numpy")
+_WEIGHTS: Final = ("model.onnx", "onnx/model.onnx")
+_TOKENIZER: Final = "tokenizer.json"
+_LENGTHS: Final = (("sentence_bert_config.json", "max_seq_length"), ("tokenizer_config.json", "model_max_length"))
+_POOLING: Final = "1_Pooling/config.json"
+_OF_WHOLE_TEXT: Final = "sentence_embedding"
+
+
+def what_is_missing(folder: Path) -> str | None:
+    """For a model in this folder to run, as far as can be told without loading it."""
+    if not all(find_spec(name) for name in _NEEDED):
+        return "it needs the packages of requirements/embeddings.txt (pip install 'anvil-store[embeddings]')"
+    for names in ((_TOKENIZER,), _WEIGHTS):
+        if not any(os.access(folder / name, os.R_OK) for name in names):
+            return f"{folder} has no readable {' or '.join(names)}; download a model for ONNX Runtime into it"
+    return None
+
+
+class LocalEmbeddings:
+    """One per process. The model is loaded for the first text, and uses one core."""
+
+    def __init__(self, folder: Path, model: str = "", text_characters: int = 8_000) -> None:
+        self.model = model or folder.name
+        self.text_characters = text_characters
+        self._folder = folder
+        self._loaded: _Model | None = None
+        self._thread = ThreadPoolExecutor(1, thread_name_prefix="embeddings")
+
+    def close(self) -> None:
+        self._thread.shutdown(wait=False, cancel_futures=True)
+
+    async def of(self, texts: Sequence[str]) -> list[list[float]]:
+        """One of each, in order. Raises `EmbeddingsUnavailable`, `TextRefused`."""
+        # One by one: on one core batches are no faster, and a process that is to end waits for a single text only.
+        loop = asyncio.get_running_loop()
+        return [await loop.run_in_executor(self._thread, self._of, text[: self.text_characters]) for text in texts]
+
+    def _of(self, text: str) -> list[float]:
+        try:
+            self._loaded = self._loaded or _Model(self._folder)
+            vector = self._loaded.vector(text.encode(errors="replace").decode())
+        except Exception as error:  # both libraries raise nothing more exact
+            raise EmbeddingsUnavailable(f"the model in {self._folder} does not run: {str(error)[:300]}") from error
+        if not is_comparable(vector):
+            raise TextRefused("the model makes no vector of it")
+        return vector
+
+
+class _Model:
+    def __init__(self, folder: Path) -> None:
+        os.environ["ORT_DISABLE_TELEMETRY"] = "1"  # else it reports to its makers, from when it is imported
+        os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+        import onnxruntime  # type: ignore[import-untyped]  # noqa: PLC0415  an extra
+        from tokenizers import Tokenizer  # noqa: PLC0415
+
+        self._tokenizer = Tokenizer.from_file(str(folder / _TOKENIZER))
+        self._tokenizer.no_padding()
+        lengths = [_settings(folder / name).get(setting) for name, setting in _LENGTHS]
+        self._tokenizer.enable_truncation(int(min([MAX_TOKENS, *filter(None, lengths)])))
+        self._by_first_token = bool(_settings(folder / _POOLING).get("pooling_mode_cls_token"))
+
+        options = onnxruntime.SessionOptions()
+        options.intra_op_num_threads = 1
+        options.log_severity_level = 4  # what fails is raised
+        weights = next((folder / name for name in _WEIGHTS if (folder / name).exists()), folder / _WEIGHTS[0])
+        self._session = onnxruntime.InferenceSession(weights, options, providers=["CPUExecutionProvider"])
+        self._inputs = [each.name for each in self._session.get_inputs()]
+        outputs = [each.name for each in self._session.get_outputs()]
+        self._output = _OF_WHOLE_TEXT if _OF_WHOLE_TEXT in outputs else outputs[0]
+
+    def vector(self, text: str) -> list[float]:
+        """Empty where the text has no tokens."""
+        tokens = self._tokenizer.encode(text)
+        if not tokens.ids:
+            return []
+        known = {"input_ids": tokens.ids, "attention_mask": tokens.attention_mask, "token_type_ids": tokens.type_ids}
+        [[found]] = self._session.run([self._output], {name: [known[name]] for name in self._inputs if name in known})
+        if found.ndim == 2:  # one for each token
+            found = found[0] if self._by_first_token else found.mean(axis=0)
+        return [float(number) for number in found]
+
+
+def _settings(path: Path) -> dict[str, Any]:
+    return dict(json.loads(path.read_bytes())) if path.exists() else {}
