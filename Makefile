@@ -238,6 +238,10 @@ site-proof: $(DEV_STAMP) ## Check that two sites that replicate to each other ag
 search-proof: $(DEV_STAMP) ## Check that text indexes of a failing node agree with their buckets: make search-proof MINUTES=30
 	$(BIN)/python -m tests.faults.search_rounds --minutes $(MINUTES) $(ARGS)
 
+.PHONY: opensearch-proof
+opensearch-proof: $(DEV_STAMP) ## Run the tests of OpenSearch against a real one: make opensearch-proof OPENSEARCH_HOME=/opt/opensearch
+	$(BIN)/python -m tests.support.programs.real_open_search $(OPENSEARCH_HOME) $(ARGS)
+
 FAILOVER_VENV := .cache/failover-$(call checksum,requirements/failover.txt)
 
 $(FAILOVER_VENV):
@@ -302,10 +306,11 @@ requirements: $(DEV_STAMP) ## Compile requirements/*.in and npm's lock file; ARG
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/relations.txt requirements/relations.in
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/select.txt requirements/select.in
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/extract.txt requirements/extract.in
+	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/relations.txt -o requirements/embeddings.txt requirements/embeddings.in
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/personaldb.txt requirements/personaldb.in
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/redis.txt requirements/redis.in
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/relations.txt -o requirements/tracing.txt requirements/tracing.in
-	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/embedded.txt -c requirements/relations.txt -c requirements/select.txt -c requirements/extract.txt -c requirements/redis.txt -c requirements/personaldb.txt -c requirements/tracing.txt -o requirements/dev.txt requirements/dev.in
+	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/embedded.txt -c requirements/relations.txt -c requirements/select.txt -c requirements/extract.txt -c requirements/embeddings.txt -c requirements/redis.txt -c requirements/personaldb.txt -c requirements/tracing.txt -o requirements/dev.txt requirements/dev.in
 	$(UV_COMPILE) $(ARGS) -o requirements/interop.txt requirements/interop.in
 	$(UV_COMPILE) $(ARGS) -o requirements/fuzz.txt requirements/fuzz.in
 	$(UV_COMPILE) $(ARGS) -o requirements/rest-fuzz.txt requirements/rest-fuzz.in

@@ -10,6 +10,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, TypeAlias
 
+from dataplane.errors import InvalidArgument
+from dataplane.indexes.analysis import MAX_POSITION
 from dataplane.metadata.indexes.document_labels import labels_of
 
 Clause: TypeAlias = dict[str, Any]
@@ -20,6 +22,11 @@ _MICROSECOND: Final = timedelta(microseconds=1)
 LONGEST_BEGINNING: Final = 19
 """Characters, at the end of a phrase. OpenSearch indexes no longer ones, and of words that it has to look for itself it
 takes only some: which ones would tell of documents that the caller may not read."""
+
+MOST_OPEN_WORDS: Final = 400
+"""Of all phrases that end with a beginning. Each of them is one of the 1,024 conditions that OpenSearch takes."""
+_GAP: Final = "_"
+"""No word of a text."""
 
 DEFINITION: Final = {
     "settings": {
@@ -78,16 +85,28 @@ def time_of(number: int) -> datetime:
 
 
 def text_of_vector(vector: str) -> str:
-    """The words of a tsvector in their order."""
+    """The words of a tsvector in their order. Those that are not known to follow each other are kept apart."""
     placed = [(int(place), word) for word, places in _LEXEME.findall(vector) for place in places.split(",")]
-    return " ".join(word for _, word in sorted(placed))
+    text: list[str] = []
+    before = 0
+    for place, word in sorted(placed):
+        if place != before + 1 or place == MAX_POSITION:
+            text.append(_GAP)
+        text.append(word)
+        before = place
+    return " ".join(text)
 
 
 def terms_of(condition: str) -> tuple[list[Clause], list[Clause]]:
-    """What a `TextQuery` looks for, and what must not occur."""
+    """What a `TextQuery` looks for, and what must not occur. Raises `InvalidArgument`."""
     found: tuple[list[Clause], list[Clause]] = ([], [])
     for unwanted, phrase in _TERM.findall(condition):
         found[bool(unwanted)].append(_clause(_WORD.findall(phrase)))
+    phrases = [each.get("match_phrase_prefix") for each in (*found[0], *found[1])]
+    text = " ".join(each["words"]["query"] for each in phrases if each)
+    if text.count(" ") >= MOST_OPEN_WORDS:
+        reason = f"phrases that end with * can have {MOST_OPEN_WORDS} words in all; shorten them, or leave the * out"
+        raise InvalidArgument("text", f"{text[:32]}...", reason)
     return found
 
 

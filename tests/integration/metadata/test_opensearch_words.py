@@ -1,5 +1,5 @@
 """Words of text indexes in OpenSearch: the same documents are found as in the database, whoever asks, and what is lost
-there is built anew. OpenSearch is played by a program that follows its documentation."""
+there is built anew. `make opensearch-proof` runs this against a real OpenSearch."""
 
 from __future__ import annotations
 
@@ -125,14 +125,14 @@ async def test_what_is_lost_is_built_anew(region: Region) -> None:
     region.server.is_away = False
     await region.build(words)
     assert await region.found(words, "late") == ["1.txt", "2.txt"]
-    region.server.aliases.clear()
+    region.server.lose_everything()
     await region.build(words)
     assert await region.found(words, "late") == ["1.txt", "2.txt"]
-    kept = {*region.server.aliases["anvil"].documents}
+    kept = region.server.document_ids("anvil")
     await Searches(region.store.pool, "s").indexes.put(region.bucket, IndexDefinition())
     await region.build(words)
     assert await region.found(words, "late") == ["1.txt", "2.txt"]
-    new = {*region.server.aliases["anvil"].documents}
+    new = region.server.document_ids("anvil")
     assert len(new) == len(kept) and not new & kept, "the former generation is gone"
 
 

@@ -1,9 +1,12 @@
 """As much of OpenSearch on 127.0.0.1 as text indexes use, by its documentation: aliases, bulk requests with external
-versions, refreshes, searches and deletions by query. What the documentation refuses, it refuses."""
+versions, refreshes, searches and deletions by query. What the documentation refuses, it refuses.
+
+With `make opensearch-proof` a real one answers in its place, behind the same password and the same outages."""
 
 from __future__ import annotations
 
 import json
+import os
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -12,6 +15,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
+import httpx
+
+REAL_URL = "ANVIL_TEST_OPENSEARCH"
+"""The variable that names a real one, which is emptied for each test."""
 CREDENTIALS = "anvil:secret"
 _AUTHORIZATION = "Basic YW52aWw6c2VjcmV0"
 
@@ -41,6 +48,18 @@ class OpenSearchServer:
     @property
     def url(self) -> str:
         return f"http://127.0.0.1:{self.port}"
+
+    def lose_everything(self) -> None:
+        self.aliases.clear()
+
+    def document_ids(self, alias: str) -> set[str]:
+        return {*self.aliases[alias].documents}
+
+    def reply(self, method: str, target: str, content_type: str, body: bytes) -> tuple[int, Any]:
+        if body and content_type not in ("application/json", "application/x-ndjson"):
+            raise Refused(406, f"Content-Type header [{content_type}] is not supported")
+        parts = urlsplit(target)
+        return 200, self.answer(method, parts.path, dict(parse_qsl(parts.query)), body)
 
     def answer(self, method: str, path: str, options: Mapping[str, str], body: bytes) -> Any:
         name, _, action = path.strip("/").partition("/")
@@ -100,6 +119,22 @@ class OpenSearchServer:
         return {"errors": any("error" in each for item in items for each in item.values()), "items": items}
 
 
+class RealServer(OpenSearchServer):
+    def lose_everything(self) -> None:
+        assert self.reply("DELETE", "/anvil*", "", b"")[0] == 200
+
+    def document_ids(self, alias: str) -> set[str]:
+        self.reply("POST", f"/{alias}/_refresh", "", b"")
+        _, found = self.reply("GET", f"/{alias}/_search?size=10000", "", b"")
+        return {hit["_id"] for hit in found["hits"]["hits"]}
+
+    def reply(self, method: str, target: str, content_type: str, body: bytes) -> tuple[int, Any]:
+        headers = {"Content-Type": content_type} if content_type else {}
+        url = f"{os.environ[REAL_URL]}{target}"
+        answer = httpx.request(method, url, headers=headers, content=body, timeout=120, trust_env=False, verify=False)
+        return answer.status_code, answer.json()
+
+
 def search(index: Index, asked: Mapping[str, Any]) -> Any:
     scored = [(score(found, asked["query"]), each, found) for each, found in index.seen.items()]
     fitting = [(value, each, found) for value, each, found in scored if value is not None]
@@ -121,6 +156,8 @@ def search(index: Index, asked: Mapping[str, Any]) -> Any:
 
 def _clauses(query: Mapping[str, Any]) -> int:
     [(kind, asked)] = query.items()
+    if kind == "match_phrase_prefix":
+        return len(asked["words"]["query"].split(" "))
     lists = [each for each in asked.values() if isinstance(each, list)] if kind == "bool" else []
     return sum(_clauses(each) for some in lists for each in some) if kind == "bool" else 1
 
@@ -184,12 +221,11 @@ def open_search() -> Iterator[OpenSearchServer]:
     class Handler(BaseHTTPRequestHandler):
         def _answer(self) -> None:
             body = self.rfile.read(int(self.headers["Content-Length"] or 0))
-            target = urlsplit(self.path)
             try:
                 if server.is_away or self.headers["Authorization"] != _AUTHORIZATION:
                     raise Refused(503 if server.is_away else 401, "not now")
                 with lock:
-                    answer, status = server.answer(self.command, target.path, dict(parse_qsl(target.query)), body), 200
+                    status, answer = server.reply(self.command, self.path, self.headers["Content-Type"] or "", body)
             except Refused as refused:
                 answer, status = {"error": {"type": str(refused)}, "status": refused.status}, refused.status
             text = json.dumps(answer).encode()
@@ -205,7 +241,8 @@ def open_search() -> Iterator[OpenSearchServer]:
 
     lock = threading.Lock()
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as listener:
-        server = OpenSearchServer(listener.server_port)
+        server = (RealServer if REAL_URL in os.environ else OpenSearchServer)(listener.server_port)
+        server.lose_everything()
         thread = threading.Thread(target=listener.serve_forever, kwargs={"poll_interval": 0.05})
         thread.start()
         try:

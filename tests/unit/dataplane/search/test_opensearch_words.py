@@ -1,5 +1,5 @@
 """Searches in OpenSearch find what PostgreSQL's would, and tell nothing of documents that the caller may not read.
-OpenSearch is played by a program that follows its documentation."""
+`make opensearch-proof` runs this against a real OpenSearch."""
 
 from __future__ import annotations
 
@@ -11,17 +11,18 @@ from typing import Any
 
 import pytest
 
-from dataplane.errors import IndexNotReady
-from dataplane.indexes.analysis import vector
+from dataplane.errors import IndexNotReady, InvalidArgument
+from dataplane.indexes.analysis import MAX_POSITION, MAX_POSITIONS, vector
 from dataplane.indexes.definition import IndexDefinition
 from dataplane.indexes.filters import EVERYTHING
-from dataplane.indexes.text_query import parse_text
+from dataplane.indexes.text_query import MAX_ANY, MAX_TERMS, parse_text
 from dataplane.metadata.indexes.document_rows import MARKED, Document
 from dataplane.metadata.indexes.document_search import BOUNDS, Bounds, Matches
 from dataplane.metadata.indexes.index_rows import REMAINS, TextIndex
 from dataplane.metadata.indexes.words_elsewhere import NOW, OLDER
 from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRange, Ranges
 from dataplane.search.opensearch_client import OpenSearch, OpenSearchFailed
+from dataplane.search.opensearch_documents import MOST_OPEN_WORDS
 from dataplane.search.opensearch_search import MOST_RANGES
 from dataplane.search.opensearch_words import OpenSearchWords
 from tests.support.programs.open_search import CREDENTIALS, OpenSearchServer, open_search
@@ -155,7 +156,41 @@ async def test_an_opensearch_that_is_away_or_empty_is_no_empty_answer(
         await stranger.refresh()
     stranger.close()
     assert not await bucket.words.begin([bucket.index])
-    server.aliases.clear()
+    server.lose_everything()
     assert await bucket.words.begin([bucket.index]) == {1}
     with pytest.raises(IndexNotReady, match="built anew"):
         await bucket.found("late")
+
+
+async def test_the_most_that_a_search_may_ask_is_answered(cluster: OpenSearch) -> None:
+    bucket = Bucket(cluster, 1)
+    longest = "\U0010fff0" * 256
+    dense = "".join(chr(0x4E00 + number) for number in range(1_000))
+    many = dense + " " + " ".join(f"great wind{number}" for number in range(200))
+    await bucket.fill({longest: many, 'a\n"\\\u2028': "great windy", "\uffee": "great wind7", "none": ""})
+    assert len(keys_of((await bucket.found('"great w*"'))[0])) == 3
+    assert keys_of((await bucket.found('"great wind199*"'))[0]) == [longest]
+    assert keys_of((await bucket.found("great", (KeyRange.below("\U0010fff0"),)))[0]) == [longest]
+    ranges = (*(KeyRange.of_key(f"b{number:04}") for number in range(MOST_RANGES - 1)), KeyRange.of_key(longest))
+    for any_word, text in (
+        (False, " ".join(f"wind{number}" for number in range(MAX_TERMS))),
+        (True, " ".join(f"wind{number}*" for number in range(MAX_ANY))),
+        (False, dense),
+        (False, f'"{dense[1 - MOST_OPEN_WORDS :]} gr*"'),
+    ):
+        assert keys_of((await bucket.found(text, ranges, any_word=any_word))[0]) == [longest]
+    with pytest.raises(InvalidArgument, match="400 words in all"):
+        await bucket.found(f'"{dense} gr*"', ranges)
+
+
+async def test_words_that_lie_apart_in_a_long_text_are_no_phrase(cluster: OpenSearch) -> None:
+    bucket = Bucket(cluster, 1)
+    often, filling = "the " * MAX_POSITIONS, " ".join(f"w{number % 100}" for number in range(MAX_POSITION))
+    await bucket.fill({"often": f"{often} late the invoice", "long": f"{filling} wind and rain"})
+    for text, expected in {
+        "late invoice": ["often"],
+        '"late invoice"': [],
+        "rain wind": ["long"],
+        '"rain wind"': [],
+    }.items():
+        assert keys_of((await bucket.found(text))[0]) == expected, text
