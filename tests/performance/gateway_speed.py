@@ -17,6 +17,9 @@ import time
 from datetime import UTC, datetime
 from typing import Any
 
+from tests.fuzz import django_setup  # noqa: F401 - before the gateway, which imports models
+
+# isort: split
 from dataplane.contracts import InlineBody, ObjectVersion
 from dataplane.metric_values import keep_writing
 from dataplane.objects.results import PutResult
