@@ -252,6 +252,43 @@ class MetadataPool:
                     raise
         return await self.fetch(query, parameters, timed_as=timed_as)
 
+    async def read_unless(
+        self, objection: bytes, about: dict[str, Any], query: bytes, parameters: dict[str, Any], *, timed_as: Histogram
+    ) -> list[TupleRow] | str:
+        """The text that `objection` selects; where that is empty, the rows of `query`. One process of one server
+        answers both, so nothing is tried again."""
+
+        async def both(rows: Callable[[bytes, dict[str, Any]], Awaitable[list[TupleRow]]]) -> list[TupleRow] | str:
+            began = perf_counter()
+            [(objected,)] = await rows(objection, about)
+            _measure(metrics.DATABASE_OTHER, perf_counter() - began, objection)
+            if objected:
+                return str(objected)
+            began = perf_counter()
+            try:
+                return await rows(query, parameters)
+            finally:
+                _measure(timed_as, perf_counter() - began, query)
+
+        async def by_cursor(text: bytes, values: dict[str, Any]) -> list[TupleRow]:
+            return await (await connection.execute(text, values, binary=True)).fetchall()
+
+        try:
+            connection = await self._take()
+            try:
+                if connection.direct is not None:
+                    return await both(connection.direct.rows)
+                async with connection.transaction():  # for so long a pooler lends the same session
+                    await connection.execute(session_settings.SET, self._settings)
+                    return await both(by_cursor)
+            except psycopg.Error as error:
+                await self._learn_from(error, connection)
+                raise
+            finally:
+                await self._give_back(connection)
+        except _FAILURES as error:
+            _raise_meaning(error)
+
     async def execute(self, query: bytes, parameters: dict[str, Any]) -> int:
         """One statement in a transaction of its own; how many rows it found or changed."""
         async with self.connection() as connection:

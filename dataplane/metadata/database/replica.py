@@ -81,11 +81,11 @@ class ReplicaReads:
         if monotonic() >= self._rests_until:
             [written] = await self._primary.read(_WRITTEN, {})
             try:
-                trouble = await self._trouble_with(*written)
-                if not trouble:
-                    rows = await self._replica.read(query, parameters, timed_as=timed_as)
+                answer = await self._ask(written, query, parameters, timed_as)
+                if not isinstance(answer, str):
                     self._is_well()
-                    return rows
+                    return answer
+                trouble = answer
             except (DomainError, psycopg.Error) as error:
                 if isinstance(error.__cause__, psycopg.errors.QueryCanceled):
                     raise  # it took too long, and would there too
@@ -94,18 +94,19 @@ class ReplicaReads:
         metrics.REPLICA_READS_BY_PRIMARY.inc()
         return await self._primary.read(query, parameters, timed_as=timed_as)
 
-    async def _trouble_with(self, position: str, timeline: str, system: str) -> str:
-        """Why the replica cannot answer for what was written up to `position`; "" if it can."""
-        trouble = ""
+    async def _ask(
+        self, written: TupleRow, query: bytes, parameters: dict[str, Any], timed_as: Histogram
+    ) -> list[TupleRow] | str:
+        """The rows, or why the replica cannot answer for what was `written`. What one connection has seen does not hold
+        for the next: that may lead to another replica, or to this one after a crash, which set it back."""
+        about = dict(zip(("position", "timeline", "system"), written, strict=True))
         for seconds in LOOKS:
             if seconds:
                 await asyncio.sleep(seconds)
-            [(trouble,)] = await self._replica.read(
-                _HAS_IT, {"position": position, "timeline": timeline, "system": system}
-            )
-            if trouble != "it is behind":
+            answer = await self._replica.read_unless(_HAS_IT, about, query, parameters, timed_as=timed_as)
+            if answer != "it is behind":
                 break
-        return trouble
+        return answer
 
     def _is_well(self) -> None:
         metrics.REPLICA_READS_BY_REPLICA.inc()
@@ -115,6 +116,8 @@ class ReplicaReads:
             logger.info("The replica is used again")
 
     def _leave_alone(self, trouble: str) -> None:
+        if monotonic() < self._rests_until:
+            return  # another read met the same trouble
         self._rests_until = monotonic() + self._rest_seconds
         self._rest_seconds = min(2 * self._rest_seconds, LONGEST_REST_SECONDS)
         if trouble != self._trouble:

@@ -3,50 +3,30 @@
 from __future__ import annotations
 
 import logging
-import socket
-import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 
 from anvil_site.redis_cache import RedisCache
 from tests.support.node_process import free_ports
-from tests.support.waiting import wait_until
+from tests.support.programs.redis_server import redis_server
 
 
-@contextmanager
-def redis_server(port: int) -> Iterator[None]:
-    command = ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", "", "--daemonize", "no"]
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as process:
-        try:
-            wait_until(lambda: _listens(port), "Redis listens")
-            yield
-        finally:
-            process.kill()
-
-
-def _listens(port: int) -> bool:
-    try:
-        socket.create_connection(("127.0.0.1", port), 1).close()
-    except OSError:
-        return False
-    return True
-
-
-def test_failed_sign_ins_count_over_all_workers_but_while_redis_is_dead(caplog: pytest.LogCaptureFixture) -> None:
+def test_failed_sign_ins_count_over_all_workers_but_while_redis_is_dead(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     pytest.importorskip("redis", reason="make install-dev installs it")
     caplog.set_level(logging.INFO, "anvil_site.redis_cache")
     [port] = free_ports(1)
     params = {"TIMEOUT": 60, "KEY_PREFIX": "anvil", "OPTIONS": {"max_connections": 2}}
     worker, other = (RedisCache(f"redis://127.0.0.1:{port}/0", params) for _ in range(2))
-    with redis_server(port):
+    with redis_server(tmp_path, port):
         worker.set("sign_ins", 1)
         assert other.incr("sign_ins") == 2
         assert worker.get("sign_ins") == 2
     assert worker.get("sign_ins", 0) == 0, "its own count begins"
     worker.set("sign_ins", 1)
-    with redis_server(port):
+    with redis_server(tmp_path, port):
         assert worker.add("sign_ins", 5), "the new server has none"
         assert other.get("sign_ins") == 5
     assert [record.message for record in caplog.records] == [

@@ -3,36 +3,38 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import psycopg
 import pytest
+from prometheus_client import Histogram
 
 from anvil_site.databases.postgres import REGIONAL_DATABASE, EmbeddedPostgres
 from dataplane import metrics
 from dataplane.contracts import BucketRecord
+from dataplane.metadata.database import pool, replica
 from dataplane.metadata.store import MetadataStore
 from tests.support.metadata import make_bucket, make_inline
-from tests.support.node_process import give_database
 from tests.support.postgres import TEST_SETTINGS
+from tests.support.programs.pgbouncer import pgbouncer
 from tests.support.programs.server_pair import ServerPair, server_pair
 from tests.support.waiting import until
 
 
 @pytest.fixture(scope="module")
-def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerPair]:
-    folder = tmp_path_factory.mktemp("pair")
-    folder.chmod(0o755)
-    give_database(folder)
-    (folder / "postgres").rename(folder / "primary")
-    with server_pair(folder) as pair:
+def pair() -> Iterator[ServerPair]:
+    """Not in pytest's folder, where a pooler could not reach the sockets."""
+    with TemporaryDirectory(prefix="anvil-pair-") as made, server_pair(Path(made), migrated=True) as pair:
         yield pair
 
 
 @pytest.fixture
 async def store(pair: ServerPair) -> AsyncIterator[MetadataStore]:
-    replica = pair.standby.local_url(REGIONAL_DATABASE)
-    store = MetadataStore(pair.primary.local_url(REGIONAL_DATABASE), replica=replica)
+    standby = pair.standby.local_url(REGIONAL_DATABASE)
+    store = MetadataStore(pair.primary.local_url(REGIONAL_DATABASE), replica=standby)
     await store.open()
     yield store
     await store.close()
@@ -102,6 +104,61 @@ async def test_a_replica_that_stands_still_is_not_asked(
             standby.execute("SELECT pg_wal_replay_resume()")
     await answers(store, bucket)
     assert await listed(store, bucket) == ["new"]
+
+
+async def test_a_replica_that_restarts_between_the_look_and_the_listing_is_not_believed(
+    store: MetadataStore, bucket: BucketRecord, pair: ServerPair, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """After a crash it answers before it has replayed all that it had. Here it takes its time for the rest."""
+    await store.put(bucket, make_inline(bucket, "new"))
+    await answers(store, bucket)
+    standby, measure, restarts = pair.standby.local_url("postgres"), pool._measure, []
+
+    def restart_after_the_look(timed_as: Histogram, seconds: float, query: str | bytes) -> None:
+        measure(timed_as, seconds, query)
+        if query == replica._HAS_IT and not restarts:
+            restarts.append(query)
+            pair.standby.kill()
+            pair.standby.start()
+
+    with psycopg.connect(standby, autocommit=True) as connection:
+        connection.execute("ALTER SYSTEM SET recovery_min_apply_delay = '1h'")  # from its next start on
+    monkeypatch.setattr(pool, "_measure", restart_after_the_look)
+    try:
+        assert await listed(store, bucket) == ["new"]
+        assert restarts
+    finally:
+        with psycopg.connect(standby, autocommit=True) as connection:
+            connection.execute("ALTER SYSTEM RESET recovery_min_apply_delay")
+            connection.execute("SELECT pg_reload_conf()")
+    await answers(store, bucket)
+
+
+async def test_listings_that_fail_together_let_it_rest_as_long_as_one(
+    store: MetadataStore, bucket: BucketRecord, pair: ServerPair, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await answers(store, bucket)
+    now = time.monotonic()
+    monkeypatch.setattr(replica, "monotonic", lambda: now)
+    pair.standby.kill()
+    try:
+        assert await asyncio.gather(*(listed(store, bucket) for _ in range(8))) == [[]] * 8
+    finally:
+        pair.standby.start()
+    assert store.reads._rests_until == now + replica.SHORTEST_REST_SECONDS  # type: ignore[attr-defined]
+
+
+async def test_a_replica_behind_a_pooler_answers(bucket: BucketRecord, pair: ServerPair, tmp_path: Path) -> None:
+    standby = pair.standby.local_url(REGIONAL_DATABASE)
+    with pgbouncer(tmp_path, standby) as through:
+        store = MetadataStore(pair.primary.local_url(REGIONAL_DATABASE), replica=through(standby))
+        await store.open()
+        try:
+            await store.put(bucket, make_inline(bucket, "new"))
+            await answers(store, bucket)
+            assert await listed(store, bucket) == ["new"]
+        finally:
+            await store.close()
 
 
 @pytest.fixture(scope="module")

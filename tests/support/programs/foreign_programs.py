@@ -43,12 +43,19 @@ class Program:
         assert ended is None, f"{self._command[0]} ended with {ended}:\n{self._log.read_text()[-2000:]}"
 
     def kill_and_start_again(self) -> None:
-        """As when it crashes under a supervisor: nothing is finished before."""
+        """As when it crashes under a supervisor."""
+        self.kill()
+        self.start_again()
+
+    def kill(self) -> None:
+        """Nothing is finished before."""
         first = self._process.pid
         children = Path(f"/proc/{first}/task/{first}/children").read_text().split()
         for each in (first, *map(int, children)):
             os.kill(each, signal.SIGKILL)
         self._process.wait(START_SECONDS)
+
+    def start_again(self) -> None:
         self._process = self._start()
 
     def end(self) -> None:

@@ -1,4 +1,4 @@
-"""A primary PostgreSQL and a standby that streams from it and confirms each commit, both on 127.0.0.1."""
+"""A primary PostgreSQL and a standby that streams from it and as a rule confirms each commit, both on 127.0.0.1."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ import psycopg
 from psycopg import sql
 
 from anvil_site.databases.postgres import EmbeddedPostgres, create_databases, find_binaries
-from tests.support.node_process import free_ports
+from tests.support.node_process import free_ports, give_database, is_alive
 from tests.support.postgres import TEST_SETTINGS
 from tests.support.waiting import wait_until
 
@@ -39,9 +39,20 @@ class _Server(EmbeddedPostgres):
     def local_url(self, database: str) -> str:
         return f"{self.url(database)}&port={self.port}"
 
+    def kill(self) -> None:
+        """With all its processes at once. It can be started again."""
+        assert self.pid is not None
+        os.kill(self.pid, signal.SIGSTOP)  # so that it makes no more of them
+        children = [int(pid) for pid in Path(f"/proc/{self.pid}/task/{self.pid}/children").read_text().split()]
+        for pid in (*children, self.pid):
+            os.kill(pid, signal.SIGKILL)
+        wait_until(lambda: self.exit_code() is not None and not any(map(is_alive, children)), "the server is dead")
+        self.stop()
+
 
 class ServerPair:
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, *, synchronous: bool = True) -> None:
+        self._synchronous = synchronous
         first, second = free_ports(2)
         self.primary = _Server(directory / "primary", first)
         self.standby = _Server(directory / "standby", second)
@@ -56,6 +67,8 @@ class ServerPair:
             connection.execute(role)
             self._copy_primary()
             self.standby.start()
+            if not self._synchronous:
+                return
             connection.execute("ALTER SYSTEM SET synchronous_standby_names = '*'")
             connection.execute("SELECT pg_reload_conf()")
             follows = "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'"
@@ -78,10 +91,7 @@ class ServerPair:
 
     def lose_primary(self) -> None:
         """At once and for good; the standby is promoted."""
-        assert self.primary.pid is not None
-        children = Path(f"/proc/{self.primary.pid}/task/{self.primary.pid}/children").read_text().split()
-        for pid in (self.primary.pid, *map(int, children)):
-            os.kill(pid, signal.SIGKILL)
+        self.primary.kill()
         with psycopg.connect(self.standby.local_url("postgres"), autocommit=True) as connection:
             assert connection.execute("SELECT pg_promote()").fetchone() == (True,)
 
@@ -91,8 +101,12 @@ class ServerPair:
 
 
 @contextmanager
-def server_pair(directory: Path) -> Iterator[ServerPair]:
-    pair = ServerPair(directory)
+def server_pair(directory: Path, *, synchronous: bool = True, migrated: bool = False) -> Iterator[ServerPair]:
+    directory.chmod(0o755)
+    if migrated:
+        give_database(directory)
+        (directory / "postgres").rename(directory / "primary")
+    pair = ServerPair(directory, synchronous=synchronous)
     try:
         pair.start()
         yield pair
