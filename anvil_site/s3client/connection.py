@@ -20,17 +20,21 @@ from urllib.parse import urlsplit
 
 from anvil_site.s3client.endpoints import Endpoint
 from anvil_site.s3client.failures import Hopeless, NotThere, Refused, RefusedAlways
+from anvil_site.s3client.wire import Answer, request_head
 from dataplane.crypto.request_signing import UNSIGNED_PAYLOAD, encoded_path, encoded_query, signed_headers
 
 Body = bytes | Callable[[], Iterable[bytes]]
 """What is sent; a function makes it anew for each attempt."""
 
 BLOCK_BYTES: Final = 1 << 20
+_WITH_HEAD_BYTES: Final = 32 << 10
+"""A body of this size is sent in one piece with the headers, and wakes the store once."""
 _ATTEMPTS: Final = 5
 _FIRST_PAUSE_SECONDS: Final = 0.2
 SILENCE_SECONDS: Final = 60.0
 _AGAIN: Final = frozenset((429, 500, 502, 503, 504))
 _LARGEST_DOCUMENT_BYTES: Final = 64 << 20
+_OF_NOTHING: Final = hashlib.sha256().hexdigest()
 _ALWAYS: Final = {
     "InvalidAccessKeyId": "",
     "NoSuchBucket": " `anvil mb` makes one.",
@@ -92,7 +96,7 @@ class Connection:
         lines = {
             **(headers or {}),
             "host": self.host,
-            "x-amz-content-sha256": hashlib.sha256(body).hexdigest() if body == b"" else UNSIGNED_PAYLOAD,
+            "x-amz-content-sha256": _OF_NOTHING if body == b"" else UNSIGNED_PAYLOAD,
         }
         call = _Call(method, target, written, lines, body, length)
         for attempt in range(1, _ATTEMPTS + 1):
@@ -118,7 +122,7 @@ class Connection:
         self, path: str, query: Iterable[tuple[str, str]], headers: Mapping[str, str]
     ) -> Iterator[http.client.HTTPResponse]:
         """The answer to one GET, with any status, to be read as it comes. Asked once."""
-        lines = {**headers, "host": self.host, "x-amz-content-sha256": hashlib.sha256().hexdigest()}
+        lines = {**headers, "host": self.host, "x-amz-content-sha256": _OF_NOTHING}
         try:
             yield self._send(_Call("GET", encoded_path(self.base + path), encoded_query(query), lines, b"", 0))[0]
         finally:
@@ -126,11 +130,14 @@ class Connection:
 
     def close(self) -> None:
         """This thread's."""
-        if (opened := getattr(self._of_thread, "opened", None)) is not None:
-            opened.close()
-            self._of_thread.opened = None
+        for name in ("reply", "opened"):
+            if (each := getattr(self._of_thread, name, None)) is not None:
+                each.close()
+                setattr(self._of_thread, name, None)
 
     def _opened(self) -> http.client.HTTPConnection:
+        if (last := getattr(self._of_thread, "reply", None)) is not None and not last.isclosed():
+            self.close()  # the rest of that answer would be taken for the next
         opened: http.client.HTTPConnection | None = getattr(self._of_thread, "opened", None)
         if opened is None:
             kind = http.client.HTTPSConnection if self.is_secure else http.client.HTTPConnection
@@ -173,19 +180,25 @@ class Connection:
         target = f"{path}?{query}" if query else path
         if self._proxy and not self.is_secure:
             target = f"http://{self.host}{target}"
-        opened.putrequest(method, target, skip_host=True, skip_accept_encoding=True)
-        for name, value in headers.items():
-            opened.putheader(name, value.encode())
         if call.length or method in ("PUT", "POST"):
-            opened.putheader("content-length", str(call.length))
-        opened.endheaders()
+            headers = {**headers, "content-length": str(call.length)}
+        head = request_head(method, target, headers)
+        blocks = (call.body,) if isinstance(call.body, bytes) else call.body()
+        if isinstance(call.body, bytes) and call.length <= _WITH_HEAD_BYTES:
+            head, blocks = head + call.body, ()
+        opened.send(head)
         is_whole = True
         try:
-            for block in (call.body,) if isinstance(call.body, bytes) else call.body():
+            for block in blocks:
                 opened.send(block)
         except (BrokenPipeError, ConnectionResetError):  # a store that refuses may say so and read no further
             is_whole = False
-        return opened.getresponse(), is_whole
+        reply = (http.client.HTTPResponse if method == "HEAD" else Answer)(opened.sock, method=method)
+        self._of_thread.reply = reply
+        reply.begin()
+        if reply.will_close:
+            opened.close()  # its socket stays until the answer is read; the next request opens another
+        return reply, is_whole
 
 
 def _proxy(scheme: str, host: str) -> str:

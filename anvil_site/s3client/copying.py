@@ -5,10 +5,11 @@ from __future__ import annotations
 import errno
 import mimetypes
 import os
+import stat
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from functools import partial
+from functools import lru_cache, partial
 from itertools import chain
 from pathlib import Path, PurePath
 from typing import Final
@@ -122,7 +123,12 @@ class Copying:
             entry = Entry(found.key.rpartition("/")[2], found.size, found.modified, found.etag)
         if into_folder:
             return self._task(source, entry, partial(self._placing(target), entry.name))
-        return self._task(source, entry, lambda: target)
+        return self._task(source, entry, partial(self._in_its_folder, target))
+
+    def _in_its_folder(self, target: Location) -> Location:
+        if isinstance(target, Local) and not self.dry_run:
+            Path(target.path).parent.mkdir(parents=True, exist_ok=True)
+        return target
 
     def _task(self, source: Location, entry: Entry, place: Callable[[], Location]) -> Task:
         if not self.dry_run:
@@ -181,7 +187,6 @@ class Copying:
             return  # an empty object that stands for a folder, which is there by now
         else:
             path = Path(target.path)
-            path.parent.mkdir(parents=True, exist_ok=True)
             downloader = self.session.downloader(source)
             if _is_special(path):
                 with path.open("wb") as output:
@@ -268,11 +273,20 @@ def _exists(target: Location) -> bool:
 
 def _is_special(path: Path) -> bool:
     """A pipe or a device, such as /dev/null: written to, never replaced."""
-    return path.exists() and not path.is_file() and not path.is_dir()
+    try:
+        mode = path.stat().st_mode
+    except OSError:  # if it is more than a missing file, writing says so
+        return False
+    return not stat.S_ISREG(mode) and not stat.S_ISDIR(mode)
 
 
 def _content_type(name: str) -> str:
-    kind, encoding = mimetypes.guess_type(PurePath(name).name, strict=False)
+    return _type_of_ending(os.path.splitext(name)[1])  # noqa: PTH122 - pathlib takes ten times as long
+
+
+@lru_cache(maxsize=1000)
+def _type_of_ending(ending: str) -> str:
+    kind, encoding = mimetypes.guess_type(f"file{ending}", strict=False)
     if encoding:
         return "application/gzip" if encoding == "gzip" else "application/octet-stream"
     return kind or "application/octet-stream"

@@ -56,6 +56,8 @@ def folded(name: str) -> str:
 
 def shown(text: str) -> str:
     """On one line of a terminal, which names cannot steer."""
+    if text.isprintable():
+        return text
     return "".join(
         one if one.isprintable() or one in _JOINERS else one.encode("unicode_escape", "surrogatepass").decode()
         for one in text

@@ -37,6 +37,10 @@ class Session:
     def _aliases(self) -> dict[str, Endpoint]:
         return read_aliases(self._environment)
 
+    @cached_property
+    def _upload_state(self) -> Path:
+        return Path(self._environment.get("XDG_STATE_HOME") or Path.home() / ".local" / "state") / "anvil" / "uploads"
+
     def location(self, text: str) -> Location:
         return location(text, self._aliases)
 
@@ -57,8 +61,7 @@ class Session:
         return self._stores[found.alias]
 
     def uploader(self, found: Remote) -> Uploader:
-        state = self._environment.get("XDG_STATE_HOME") or Path.home() / ".local" / "state"
-        return Uploader(self.store(found), self.workers, Path(state) / "anvil" / "uploads")
+        return Uploader(self.store(found), self.workers, self._upload_state)
 
     def downloader(self, found: Remote) -> Downloader:
         return Downloader(self.store(found), self.workers)

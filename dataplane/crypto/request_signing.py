@@ -101,17 +101,21 @@ def _scope(moment: str, region: str, service: str = SERVICE) -> str:
 def _canonical(headers: Mapping[str, str]) -> tuple[str, str]:
     """The names of headers, and a line for each."""
     names = sorted(headers)
-    return ";".join(names), "".join(f"{name}:{_trimmed(headers[name])}\n" for name in names)
+    return ";".join(names), "".join([f"{name}:{_trimmed(headers[name])}\n" for name in names])
 
 
 def _signature(  # noqa: PLR0917
     secret_key: str, region: str, moment: str, scope: str, canonical: str, service: str = SERVICE
 ) -> str:
-    text = string_to_sign(moment, scope, canonical.encode())
-    return hmac.digest(_key(secret_key, moment[:8], region, service), text, "sha256").hex()
+    signer = _signer(secret_key, moment[:8], region, service).copy()
+    signer.update(string_to_sign(moment, scope, canonical.encode()))
+    return signer.hexdigest()
 
 
-_key = lru_cache(maxsize=16)(signing_key)
+@lru_cache(maxsize=16)
+def _signer(secret_key: str, day: str, region: str, service: str) -> hmac.HMAC:
+    """To be copied, which is cheaper than a new one and lets no other thread in."""
+    return hmac.new(signing_key(secret_key, day, region, service), digestmod="sha256")
 
 
 def _encoded(text: str) -> str:
@@ -120,4 +124,6 @@ def _encoded(text: str) -> str:
 
 def _trimmed(value: str) -> str:
     """Runs of spaces as one; as bytes, because Unicode knows more of them than HTTP does."""
+    if " " not in value and value.isprintable():
+        return value
     return b" ".join(value.encode().split()).decode()

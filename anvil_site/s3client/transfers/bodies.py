@@ -31,7 +31,7 @@ def written(
             yield count
     buffer = memoryview(bytearray(min(_BLOCK_BYTES, end - position)))
     while position < end and (count := reply.readinto(buffer[: end - position])):
-        _write(descriptor, buffer[:count], position)
+        write_at(descriptor, buffer[:count], position)
         position += count
         yield count
 
@@ -41,7 +41,7 @@ if sys.platform == "linux":
     def _spliced(reply: http.client.HTTPResponse, descriptor: int, position: int, length: int) -> Iterator[int]:
         """Ends early where the system or the disk does not support it; then nothing that was read is lost."""
         begun = reply.read(min(length, len(reply.fp.peek())))
-        _write(descriptor, memoryview(begun), position)
+        write_at(descriptor, memoryview(begun), position)
         yield len(begun)
         position, length = position + len(begun), length - len(begun)
         source = reply.fp.fileno()
@@ -81,12 +81,12 @@ if sys.platform == "linux":
                 if error.errno not in _UNSUPPORTED:
                     raise CommandFailed(f"the file cannot be written: {error}") from error
                 data = os.read(pipe, count)
-                _write(descriptor, memoryview(data), position)
+                write_at(descriptor, memoryview(data), position)
                 moved = len(data)
             position, count = position + moved, count - moved
 
 
-def _write(descriptor: int, data: memoryview, position: int) -> None:
+def write_at(descriptor: int, data: memoryview, position: int) -> None:
     while data:
         try:
             count = os.pwrite(descriptor, data, position)

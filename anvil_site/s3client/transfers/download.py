@@ -7,8 +7,8 @@ import hashlib
 import http.client
 import json
 import os
+import random
 import re
-import tempfile
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
@@ -20,7 +20,7 @@ from anvil_site.s3client.connection import BLOCK_BYTES, Reply
 from anvil_site.s3client.failures import CommandFailed
 from anvil_site.s3client.part_plan import SMALL_BYTES, Span, spans
 from anvil_site.s3client.store import Place, Store, StoredObject
-from anvil_site.s3client.transfers.bodies import written
+from anvil_site.s3client.transfers.bodies import write_at, written
 from anvil_site.s3client.transfers.local_files import UNFINISHED
 from anvil_site.s3client.transfers.locks import locked_file, remove_unused
 from anvil_site.s3client.transfers.upload import Advance
@@ -42,15 +42,7 @@ class Downloader:
         """`target`'s folder is there."""
         if found.size <= SMALL_BYTES:
             body = self.small(place, found)
-            descriptor, temporary = tempfile.mkstemp(dir=target.parent, prefix=UNFINISHED)
-            try:
-                with open(descriptor, "wb") as file:
-                    file.write(body)
-                    os.fchmod(descriptor, 0o666 & ~_umask())
-                _finish(Path(temporary), target, found)
-            except BaseException:
-                Path(temporary).unlink()
-                raise
+            _write_whole(body, target, found)
             advance(len(body))
             return
         of_target = UNFINISHED + _digest(target.name)
@@ -58,7 +50,7 @@ class Downloader:
         temporary_path = target.parent / f"{of_target}-{content}"
         with locked_file(temporary_path, f"another process downloads {target}", 0o666) as file:
             self._large(place, found, file.fileno(), advance)
-            _finish(temporary_path, target, found)
+            _finish(str(temporary_path), target, found)
         for abandoned in target.parent.glob(f"{of_target}-*"):  # of what the object was before
             remove_unused(abandoned)
 
@@ -152,12 +144,28 @@ def of_whole(reply: Reply, known: Iterable[checksums.Algorithm]) -> tuple[checks
     return None
 
 
-def _finish(temporary: Path, target: Path, found: StoredObject) -> None:
+def _write_whole(body: bytes, target: Path, found: StoredObject) -> None:
+    """With few calls of the system: at each, threads take turns, which costs more than the call."""
+    folder, slash, _ = str(target).rpartition("/")
+    temporary = f"{folder}{slash}{UNFINISHED}{random.getrandbits(96):x}"
+    descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o666)
+    try:
+        try:
+            write_at(descriptor, memoryview(body), 0)
+        finally:
+            os.close(descriptor)
+        _finish(temporary, target, found)
+    except BaseException:
+        Path(temporary).unlink(missing_ok=True)
+        raise
+
+
+def _finish(temporary: str, target: Path, found: StoredObject) -> None:
     """With the object's time, by which `sync` sees later that nothing has changed."""
     if found.modified:
         os.utime(temporary, (found.modified, found.modified))
     try:
-        temporary.replace(target)
+        os.replace(temporary, target)  # noqa: PTH105 - pathlib would read both names anew
     except IsADirectoryError as error:
         raise CommandFailed(f"{target} is a folder: no file can take its place") from error
 
@@ -180,9 +188,3 @@ def _read(descriptor: int, span: Span) -> Iterator[bytes]:
 
 def _digest(*texts: str) -> str:
     return hashlib.sha256(json.dumps(texts).encode()).hexdigest()[:20]
-
-
-def _umask() -> int:
-    value = os.umask(0)
-    os.umask(value)
-    return value

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from concurrent.futures import Future, ThreadPoolExecutor, as_completed, wait
+from queue import SimpleQueue
 from typing import Final, TypeVar
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 
-_WAITING_FOR_EACH: Final = 4
+_WAITING_FOR_EACH: Final = 16
 """Items that are taken from a long list before a thread is free for them."""
 
 
@@ -45,23 +47,64 @@ class Workers:
 
     def run(self, tasks: Iterable[Callable[[], None]]) -> None:
         """Files side by side. Each task reports what became of it; what one raises ends them all."""
-        running: set[Future[None]] = set()
+        backlog = _Backlog(self._count * _WAITING_FOR_EACH)
+        threads: list[Future[None]] = []
         try:
             for task in tasks:
-                running.add(self._files.submit(task))
-                if len(running) >= self._count * _WAITING_FOR_EACH:
-                    running = _ended(running)
-            while running:
-                running = _ended(running)
+                if len(threads) < self._count:
+                    threads.append(self._files.submit(backlog.work))
+                if not backlog.add(task):
+                    break
         except BaseException:
-            for future in running:
-                future.cancel()
+            backlog.give_up()
+            raise
+        finally:
+            backlog.close(len(threads))
+        try:
+            for thread in as_completed(threads):
+                thread.result()
+        finally:
+            backlog.give_up()
+
+
+class _Backlog:
+    """Tasks that wait for a thread. Who adds them is woken for many at once: a future for each would cost a tenth of
+    what a small file does."""
+
+    def __init__(self, most: int) -> None:
+        self._most = most
+        self._tasks: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        self._has_room = threading.Event()
+        self._is_given_up = False
+
+    def add(self, task: Callable[[], None]) -> bool:
+        """Waits while it is full. False where no more will be done."""
+        self._tasks.put(task)
+        if self._tasks.qsize() >= self._most:
+            self._has_room.clear()
+            if not self._is_short() and not self._is_given_up:  # either may have come about before it was cleared
+                self._has_room.wait()
+        return not self._is_given_up
+
+    def work(self) -> None:
+        """Until it is closed and empty, or given up."""
+        try:
+            while (task := self._tasks.get()) is not None and not self._is_given_up:
+                if not self._has_room.is_set() and self._is_short():
+                    self._has_room.set()
+                task()
+        except BaseException:
+            self.give_up()
             raise
 
+    def close(self, threads: int) -> None:
+        for _ in range(threads):
+            self._tasks.put(None)
 
-def _ended(running: set[Future[None]]) -> set[Future[None]]:
-    """Waits for one at least; those that go on."""
-    done, others = wait(running, return_when=FIRST_COMPLETED)
-    for future in done:
-        future.result()
-    return others
+    def give_up(self) -> None:
+        """What has not begun does not begin."""
+        self._is_given_up = True
+        self._has_room.set()
+
+    def _is_short(self) -> bool:
+        return self._tasks.qsize() <= self._most // 2

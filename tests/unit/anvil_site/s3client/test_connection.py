@@ -6,14 +6,18 @@ import io
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
+from http.client import HTTPMessage
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 
 import pytest
+from defusedxml import EntitiesForbidden
 
-from anvil_site.s3client.connection import Connection
+from anvil_site.s3client.connection import Connection, Reply
 from anvil_site.s3client.endpoints import Endpoint
-from anvil_site.s3client.failures import Hopeless, NotThere, Refused
-from anvil_site.s3client.store import Place, Store, StoredObject
+from anvil_site.s3client.failures import CommandFailed, Hopeless, NotThere, Refused
+from anvil_site.s3client.store import Place, Store, StoredObject, document_of
 from anvil_site.s3client.transfers.download import Downloader
 from anvil_site.s3client.transfers.workers import Workers
 from dataplane.crypto.request_signing import Credential
@@ -43,7 +47,13 @@ def store(answer: Callable[[str, bytes], Answer]) -> Iterator[str]:
         def log_message(self, format: str, *args: object) -> None:
             """Nothing."""
 
-    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+    with serving(Handler) as host:
+        yield host
+
+
+@contextmanager
+def serving(handler: type[BaseHTTPRequestHandler]) -> Iterator[str]:
+    with HTTPServer(("127.0.0.1", 0), handler) as server:
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         try:
@@ -119,3 +129,53 @@ def test_what_comes_again_after_a_break_is_printed_once() -> None:
         Downloader(Store(opened), Workers(1)).print(Place("b", "k"), StoredObject("k", 6, 1.0, ""), output)
         opened.close()
     assert output.getvalue() == b"abcdef"
+
+
+def test_one_connection_serves_many_requests_and_one_that_the_store_ends_is_replaced() -> None:
+    ports: list[int] = []
+
+    class Handler(BaseHTTPRequestHandler):
+        protocol_version = "HTTP/1.1"
+
+        def do_GET(self) -> None:
+            ports.append(self.client_address[1])
+            self.send_response(200)
+            self.send_header("content-length", "4")
+            self.send_header("connection", self.path[1:])
+            self.end_headers()
+            self.wfile.write(b"body" * (self.command == "GET"))
+
+        do_HEAD = do_GET
+
+        def log_message(self, format: str, *args: object) -> None:
+            """Nothing."""
+
+    asked = [("GET", "/keep-alive"), ("HEAD", "/keep-alive"), ("GET", "/close"), ("GET", "/keep-alive")]
+    with serving(Handler) as host:
+        opened = connection(host)
+        assert [opened.ask(*each).body for each in asked] == [b"body", b"", b"body", b"body"]
+        opened.close()
+    assert ports[0] == ports[1] == ports[2] != ports[3]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_entities_of_a_document_are_not_expanded(encoding: str) -> None:
+    body = '<!DOCTYPE a [<!ENTITY e "many">]><a>&e;</a>'.encode(encoding)
+    with pytest.raises(EntitiesForbidden):
+        document_of(Reply(200, HTTPMessage(), body))
+
+
+def test_a_small_file_has_the_users_mode_and_the_objects_time_and_leaves_nothing_beside_it(tmp_path: Path) -> None:
+    (tmp_path / "folder").mkdir()
+    (tmp_path / "usual").touch()
+    with store(lambda target, body: (200, "abcdef")) as host:
+        opened = connection(host)
+        fetch = partial(Downloader(Store(opened), Workers(1)).file, Place("b", "k"), StoredObject("k", 6, 7.0, ""))
+        fetch(tmp_path / "file", lambda count: None)
+        with pytest.raises(CommandFailed, match="is a folder"):
+            fetch(tmp_path / "folder", lambda count: None)
+        opened.close()
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["file", "folder", "usual"]
+    assert (tmp_path / "file").read_bytes() == b"abcdef"
+    status = (tmp_path / "file").stat()
+    assert (status.st_mode, status.st_mtime) == ((tmp_path / "usual").stat().st_mode, 7.0)
