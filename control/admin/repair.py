@@ -25,6 +25,8 @@ from control.services.repair.repair_status import counted
 from dataplane.errors import DomainError
 
 NAME = "control_repair"
+_SINGLE_STORE = "There is only one store: a failed drive loses data."
+_MORE_STORES = "Add drives to STORAGE_PATH, or nodes."
 
 
 def repair_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
@@ -69,6 +71,8 @@ def headline(status: repair_status.RepairStatus) -> dict[str, str]:
             "text": f"{_stores(len(status.full), 'full')}.",
             "more": "New shards go to the other stores while they have free space. Add a store, or delete objects.",
         }
+    if len(status.stores) == 1:
+        return {"kind": "warning", "text": _SINGLE_STORE, "more": f"Objects have no redundancy. {_MORE_STORES}"}
     if status.losses.ended is None:
         return {
             "kind": "warning",
@@ -89,7 +93,7 @@ def repair_card() -> dict[str, str]:
         seen = repair_status.glance(installed().regional.region)
     except (DatabaseError, InterfaceError):
         return {"kind": "danger", "url": url, "text": "The regional database is unreachable."}
-    text = "Nothing waits for repair."
+    text = f"{_SINGLE_STORE} {_MORE_STORES}" if seen.single_store else "Nothing waits for repair."
     if seen.waiting == repair_status.GLANCE_LIMIT:
         text = f"{seen.waiting:,} or more objects or parts wait for repair."
     elif seen.waiting:
@@ -106,7 +110,7 @@ def repair_card() -> dict[str, str]:
         "danger"
         if seen.without_spare or seen.unreadable
         else "warning"
-        if seen.waiting or seen.away or seen.full or seen.paused
+        if seen.waiting or seen.away or seen.full or seen.paused or seen.single_store
         else "success"
     )
     return {"kind": kind, "url": url, "text": text}

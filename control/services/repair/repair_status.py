@@ -291,6 +291,7 @@ class Glance:
     """Stores, as the next."""
     full: int
     paused: bool
+    single_store: bool
 
 
 def glance(region: str) -> Glance:
@@ -304,6 +305,7 @@ def glance(region: str) -> Glance:
         away=len(lost_stores(region)),
         full=taking.filter(last_seen_at__isnull=False, free_bytes__lt=FULL_BYTES).count(),
         paused=healing_pause.current(region) is not None,
+        single_store=Store.objects.filter(region__name=region).exclude(state=StoreState.REMOVED).count() == 1,
     )
 
 

@@ -11,6 +11,7 @@ from django.urls import reverse
 
 from control.models import AuditEntry, Node, Region, Store
 from control.services.repair import repair_status
+from dataplane.contracts import StoreState
 from dataplane.metadata.models import LeaseRow, TaskRow
 
 # Passes are asked for over a connection of their own: rows must be committed, and go with the tables.
@@ -35,6 +36,12 @@ def store(installed: object) -> Store:
     )
 
 
+@pytest.fixture
+def second_store(store: Store) -> Store:
+    seen = {"last_seen_at": now(), "free_bytes": 1 << 40}
+    return Store.objects.create(store_id="s5", region=store.region, number=5, node=store.node, **seen)
+
+
 def swept() -> None:
     LeaseRow.objects.create(
         name="losses",
@@ -51,6 +58,7 @@ def text_of(client: Client, url: str) -> str:
     return response.content.decode()
 
 
+@pytest.mark.usefixtures("second_store")
 def test_headline_says_the_worst(client: Client, viewer_client: Client, url: str) -> None:
     assert "not been scanned yet" in text_of(client, url)
     swept()
@@ -68,14 +76,24 @@ def test_headline_says_the_worst(client: Client, viewer_client: Client, url: str
     assert "&lt;b&gt;no room" in text_of(viewer_client, url)
 
 
+@pytest.mark.usefixtures("second_store")
 def test_first_page_leads_to_it(client: Client, url: str) -> None:
     assert "Nothing waits for repair" in text_of(client, reverse("admin:index"))
     TaskRow.objects.create(kind="RepairBlob", key="a", payload={})
     shown = text_of(client, reverse("admin:index"))
     assert "1 object or part waits for repair" in shown
     assert f'href="{url}"' in shown
-    Store.objects.update(last_seen_at=now() - timedelta(hours=1))
+    Store.objects.filter(number=4).update(last_seen_at=now() - timedelta(hours=1))
     assert "1 store is away" in text_of(client, reverse("admin:index"))
+
+
+def test_a_single_store_is_not_shown_as_safe(client: Client, url: str, second_store: Store) -> None:
+    swept()
+    Store.objects.filter(pk=second_store.pk).update(state=StoreState.REMOVED)
+    for page, said in ((reverse("admin:index"), "redundancy"), (url, "headline")):
+        response = client.get(page)
+        assert response.context[said]["kind"] == "warning"
+        assert "only one store: a failed drive loses data" in response.content.decode()
 
 
 def test_buttons_are_for_super_admins(client: Client, viewer_client: Client, url: str) -> None:
