@@ -34,7 +34,7 @@ from control.bucket_settings.fields import (
 )
 from control.bucket_settings.quotas import parse_quota
 from control.bucket_settings.tabs import QUOTA, TABS
-from control.models import Bucket
+from control.models import Bucket, Webhook
 from control.objects import trail
 from control.objects.client import StoreRefusal
 from control.services.accounts.allowances import QUOTA_FIELDS
@@ -153,6 +153,7 @@ class SettingsView(BucketView):
     ) -> HttpResponse:
         """`typed` and `root`: what was refused."""
         tab: Tab = about_bucket(self.tab, self.bucket.name)
+        assert self.admin is not None
         text = stored if typed is None else typed
         is_readable = True
         if root is None:
@@ -175,6 +176,7 @@ class SettingsView(BucketView):
             "rules": list(rule_inputs(tab, root)),
             "new_rule": new_rule_inputs(tab),
             "suggestions": self._suggestions(),
+            "may_add_webhooks": self.admin.admin_site.get_model_admin(Webhook).has_add_permission(request),
         }
         return self.render(request, "control/admin/bucket_settings.html", context, status=status)
 

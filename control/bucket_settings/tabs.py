@@ -223,7 +223,7 @@ EVENTS: Final = Tab(
                 "Webhook",
                 ("Topic", "Queue", "CloudFunction"),
                 suggests="webhooks",
-                help="Its ARN. Webhooks are added on their own page.",
+                help="Its ARN.",
             ),
             Field(
                 "events",

@@ -220,6 +220,20 @@ def test_administrator_looks_after_the_tenant(tenant_client: Client, ours: Issue
     assert "A SuperAdmin can change it" in bucket.content.decode()
 
 
+def test_events_tab_offers_a_new_webhook_only_to_who_may_add_it(
+    tenant_client: Client, client: Client, installed: Deployment
+) -> None:
+    def nothing_set(request: StoreRequest) -> StoreReply:
+        return StoreReply(200, {}, b"<NotificationConfiguration/>")
+
+    deployment.install(replace(installed, store=StoreAccess("us-east-1", "", 9000, nothing_set)))
+    events, add = reverse("admin:control_bucket_events", args=["ours-bucket"]), reverse("admin:control_webhook_add")
+    of_tenant, of_operator = (each.get(events).content.decode() for each in (tenant_client, client))
+    assert "Only a SuperAdmin can add one" in of_tenant
+    assert add not in of_tenant
+    assert f'href="{add}?tenant={Tenant.objects.get(name="ours").pk}"' in of_operator
+
+
 def test_access_check_explains_the_tenants_own_buckets(tenant_client: Client, theirs: IssuedCredential) -> None:
     def answer(who: str, bucket: str) -> str:
         asked = {"who": who, "action": "s3:GetObject", "resource": f"{bucket}/a"}
