@@ -5099,7 +5099,8 @@ components:
           type: string
         name:
           type: string
-          maxLength: 63
+          description: A new one has at most 63 characters; an IAM user may have 64.
+          maxLength: 64
         enabled:
           type: boolean
           readOnly: true
@@ -5161,7 +5162,8 @@ components:
         name:
           type: string
           minLength: 1
-          maxLength: 63
+          description: A new one has at most 63 characters; an IAM user may have 64.
+          maxLength: 64
       required:
       - name
       - tenant

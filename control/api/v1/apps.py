@@ -29,7 +29,9 @@ class IssuedCredentialSerializer(serializers.Serializer[Any]):
 
 class AppSerializer(StrictFields, serializers.ModelSerializer[App]):
     tenant = serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all())
-    name = serializers.CharField(max_length=63)
+    name = serializers.CharField(
+        max_length=64, help_text="A new one has at most 63 characters; an IAM user may have 64."
+    )
 
     class Meta:
         model = App

@@ -8,7 +8,9 @@ from typing import Any
 import pytest
 from rest_framework.test import APIClient
 
+from control.api.v1.apps import AppSerializer
 from control.models import AuditEntry, Credential, IamRole
+from control.services.iam import users
 from control.services.iam.sources import policies_of
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
@@ -144,6 +146,16 @@ WRONG = [
     ("groups/acme/none/add-user", {"user": "ada"}, 404, ""),
 ]
 """Path, fields, status, and a part of what is said."""
+
+
+def test_the_longest_name_of_a_user_fits_the_schema_of_apps(iam: Iam) -> None:
+    name = "a" * users.MAX_NAME
+    iam.post("users", 201, tenant="acme", name=name)
+    shown = iam.client.get(f"/api/v1/apps/acme/{name}/").json()["name"]
+    assert len(shown) <= AppSerializer().fields["name"].max_length  # type: ignore[attr-defined]
+    refused = iam.client.post("/api/v1/apps/", {"tenant": "acme", "name": "b" * len(name)})
+    assert refused.status_code == 400
+    assert "63" in refused.json()["detail"]
 
 
 def test_what_is_wrong_is_named(iam: Iam) -> None:
