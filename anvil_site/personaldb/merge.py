@@ -116,9 +116,10 @@ def _unite(
         for key in sorted(key for of, key in brought_back if of == name):
             row, before = (find_row(database, file, name, table, key) for file in ("main", "agreed"))
             is_agreed = operations.get((name, key), "INSERT" if before else "DELETE") != "DELETE"
-            if row is None or is_agreed or (twin := most_alike(table, row, others)) is None:
+            former = find_row(database, "agreed", name, table, brought_back[name, key])
+            if row is None or is_agreed or (twin := most_alike(table, (row, former or row), others)) is None:
                 continue
-            other, former = others.pop(twin), find_row(database, "agreed", name, table, brought_back[name, key])
+            other = others.pop(twin)
             delete_row(database, name, table, key)
             for update in (*_referring(tables, name, declared), *_referring(tables, name, named, only_new=True)):
                 database.execute(update, (*twin, *key))
@@ -182,7 +183,7 @@ def _renumber(database: apsw.Connection, tables: Tables, theirs: bytes, past: Pa
                 continue
             if (name, key) not in past.brought_back:
                 is_back[key] = False
-            elif (name, key) not in past.returned or most_alike(table, here, {key: row or ()}) is None:
+            elif (name, key) not in past.returned or most_alike(table, (here,), {key: row or ()}) is None:
                 is_back[key] = True
         taken = list(is_back)
         for parent in _extended(tables, name, [*declared, *named]):

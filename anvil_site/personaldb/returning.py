@@ -7,7 +7,7 @@ effect on applying them. Must not know: files, groups, policies.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import apsw
@@ -46,12 +46,12 @@ def changed_in(changesets: Iterable[bytes]) -> set[Place]:
     return {place for change in _changes(changesets) if (place := _place(change))}
 
 
-def most_alike(table: Table, row: Row, others: Mapping[Row, Row]) -> Row | None:
-    """The key of the one that shares most values with it, and one at least."""
+def most_alike(table: Table, versions: Sequence[Row], others: Mapping[Row, Row]) -> Row | None:
+    """The key of the one that shares most values with versions of a row, and one at least."""
 
     def shared(key: Row) -> int:
-        pairs = enumerate(zip(row, others[key], strict=True))
-        return sum(one is not None and one == other for place, (one, other) in pairs if place not in table.key)
+        columns = enumerate(zip(others[key], *versions, strict=True))
+        return sum(value is not None and value in known for place, (value, *known) in columns if place not in table.key)
 
     found = max(sorted(others), key=shared, default=None)
     return found if found is not None and shared(found) else None
