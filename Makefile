@@ -169,6 +169,10 @@ profile: $(SERVE_STAMP) ## Show where the CPU time of a request goes: ARGS="--op
 request-cost: $(DEV_STAMP) ## Count calls and SQL statements of requests; ARGS=--update records them for make test
 	@$(BIN)/python -m tests.performance.request_cost $(ARGS)
 
+.PHONY: backup-cost
+backup-cost: $(DEV_STAMP) ## Check that backups of ten times the data take ten times as long and no more memory: ARGS="--help"
+	$(BIN)/python -m tests.performance.backup_cost $(ARGS)
+
 ROUNDS ?= 50
 .PHONY: crash
 crash: $(DEV_STAMP) ## Kill parts of a loaded node again and again and read everything back: make crash ROUNDS=50
