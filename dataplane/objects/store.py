@@ -166,7 +166,7 @@ class ObjectStore:
         `StorageQuotaExceeded`.
         """
         await self._require_room()
-        async with self._room(bucket, objects=1, size=body.length or 0) as room:
+        async with self.room(bucket, objects=1, size=body.length or 0) as room:
             body = room.bounded(body)
             return await self._putting.put(bucket, key, body, attributes, conditions=conditions, kind=kind)
 
@@ -192,7 +192,7 @@ class ObjectStore:
         if source.bucket_id != source_bucket.id:
             raise ValueError(f"the version of {source.key!r} is not of the bucket {source_bucket.name!r}")
         await self._require_room()
-        async with self._room(bucket, objects=1, size=source.size):
+        async with self.room(bucket, objects=1, size=source.size):
             return await self._putting.copy(
                 source, bucket, key, attributes, conditions=conditions, checksum_algorithm=checksum_algorithm
             )
@@ -262,7 +262,7 @@ class ObjectStore:
     ) -> UploadRecord:
         """`StorageQuotaExceeded` where not a byte more would fit: nobody is to find out by the first part."""
         await self._require_room()
-        async with self._room(bucket, objects=1, size=1) as room:
+        async with self.room(bucket, objects=1, size=1) as room:
             upload = await self._uploading.create(bucket, key, attributes, checksum_algorithm, checksum_type)
             room.give_back()
             return upload
@@ -282,7 +282,7 @@ class ObjectStore:
     ) -> PartRecord:
         """`seal`, here and below: the upload's, opened by `seals`, where it has one."""
         await self._require_room()
-        async with self._room(bucket, size=body.length or 0) as room:
+        async with self.room(bucket, size=body.length or 0) as room:
             return await self._uploading.put_part(bucket, key, upload_id, number, room.bounded(body), seal=seal)
 
     async def upload_part_copy(  # noqa: PLR0917
@@ -298,7 +298,7 @@ class ObjectStore:
     ) -> PartRecord:
         """[start, stop) of the opened version `source` as a part; shared where it is exactly one blob."""
         await self._require_room()
-        async with self._room(bucket, size=stop - start):
+        async with self.room(bucket, size=stop - start):
             return await self._uploading.copy_part(
                 bucket, key, upload_id, number, source=source, start=start, stop=stop, seal=seal
             )
@@ -320,7 +320,7 @@ class ObjectStore:
         Their bytes were counted as they came.
         """
         is_new = bucket.quotas is not None and await self._uploading.is_open(bucket, key, upload_id)
-        async with self._room(bucket, objects=int(is_new)):
+        async with self.room(bucket, objects=int(is_new)):
             return await self._uploading.complete(
                 bucket,
                 key,
@@ -377,7 +377,8 @@ class ObjectStore:
         """Switches it on, for good, and replaces the retention that new versions get. Needs versioning."""
         await self._metadata.set_object_lock(bucket.id, default)
 
-    def _room(self, bucket: BucketRecord, *, objects: int = 0, size: int = 0) -> Room:
+    def room(self, bucket: BucketRecord, *, objects: int = 0, size: int = 0) -> Room:
+        """In its quotas, around a write."""
         if bucket.quotas is None or self._quotas is None:
             return FREE
         return self._quotas.room(bucket, objects=objects, size=size)

@@ -53,7 +53,9 @@ class GroupOfCall:
         if len(schema) > MAX_INLINE_BYTES:
             raise EntityTooLarge(len(schema), MAX_INLINE_BYTES)
         call = self._call
-        return await self._with_keys(await self._dbs.create(call.bucket.id, call.key, schema, call.actor))
+        async with call.objects.room(call.bucket, size=len(schema)):
+            group = await self._dbs.create(call.bucket.id, call.key, schema, call.actor)
+        return await self._with_keys(group)
 
     async def head(self) -> Head:
         return await self._with_keys(await self._dbs.renewed(await self._find()))
@@ -75,7 +77,9 @@ class GroupOfCall:
         group = await self._find()
         found = await _payload_of_object(call, kind, payload_hash) if payload_hash else payload_of(payload)
         wanted = Proposal(_index("index", index), previous, kind, found, call.actor)
-        return await self._dbs.submit(group, wanted, _allowing(call))
+        is_new = index == group.head_index + 1  # who has lost an answer gets it from a full bucket too
+        async with call.objects.room(call.bucket, size=len(found.inline or b"") if is_new else 0):
+            return await self._dbs.submit(group, wanted, _allowing(call))
 
     async def delete(self) -> None:
         """The files of its members stay as they are, and so do objects below its name."""

@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.programs.personaldb import SCHEMA, Device
 from tests.support.s3_node import S3Node
+from tests.support.waiting import wait_until
 
 pytest.importorskip("apsw")
 
@@ -36,6 +37,12 @@ def test_large_changes_are_objects(s3_node: S3Node, s3: Any, bucket: str, tmp_pa
     assert phone.sql("SELECT * FROM notes") == laptop.sql("SELECT * FROM notes")
     [stored] = s3.list_objects_v2(Bucket=bucket)["Contents"]
     assert stored["Key"].startswith("notes/changeset-")
+
+    changed = bytearray(s3.get_object(Bucket=bucket, Key=stored["Key"])["Body"].read())
+    changed[1_000_000] ^= 1
+    s3.put_object(Bucket=bucket, Key=stored["Key"], Body=bytes(changed))
+    refusal = phone.refusal("sync", "new.db", "--group", f"{bucket}/notes")
+    assert "entry 2: its changes are not those that were agreed" in refusal
 
 
 def test_a_damaged_changeset_changes_nothing(s3_node: S3Node, bucket: str, tmp_path: Path) -> None:
@@ -68,3 +75,22 @@ def test_who_may_write_one_table_changes_only_that(s3_node: S3Node, bucket: str,
     laptop.anvil("sync", "notes.db")
     assert laptop.sql("SELECT title FROM notes") == [("by a guest",)]
     assert laptop.sql("SELECT * FROM wages") == []
+
+
+def test_entries_count_for_quotas(s3_node: S3Node, bucket: str, tmp_path: Path) -> None:
+    app, laptop = s3_node.main, Device(tmp_path / "laptop", s3_node.main)
+    laptop.sql(SCHEMA)
+    laptop.sql("INSERT INTO notes VALUES (1, 'picture', zeroblob(6000))")
+    laptop.anvil("create", "notes.db", "--group", f"{bucket}/notes")
+    s3_node.manage("buckets_set_quota", "--bucket", bucket, "--bytes", "10000")
+
+    def put() -> int:
+        status = app.raw("PUT", f"/{bucket}/object", body=bytes(5000)).status
+        app.raw("DELETE", f"/{bucket}/object")
+        return status
+
+    wait_until(lambda: put() == 403, "the entries leave no room for the object")
+    laptop.sql("INSERT INTO notes VALUES (2, 'another', zeroblob(6000))")
+    assert "is 10000 bytes" in laptop.refusal("sync", "notes.db")
+    assert app.raw("DELETE", f"/{bucket}/notes", "personaldb").status == 204
+    assert put() == 200

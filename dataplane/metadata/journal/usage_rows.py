@@ -12,6 +12,7 @@ from dataplane.metadata.database.tables import (
     BUCKET_USAGE,
     JOURNAL,
     JOURNAL_CURSOR,
+    PERSONALDB_GROUP,
     UPLOAD,
     UPLOAD_PART,
     statement,
@@ -43,7 +44,8 @@ READ = statement(
 
 SINCE = statement(f"SELECT position_created, now() FROM {JOURNAL_CURSOR} WHERE name = 'usage'")
 
-# To the moment: the roll-up, what the journal says since, and the parts that wait to become objects.
+# To the moment: the roll-up, what the journal says since, the parts that wait to become objects, and the entries of
+# shared SQLite files.
 HELD = statement(
     f"""
     SELECT coalesce(sum(held.versions), 0)::bigint, coalesce(sum(held.bytes), 0)::bigint FROM (
@@ -57,6 +59,8 @@ HELD = statement(
         UNION ALL
         SELECT 0, p.size FROM {UPLOAD} u JOIN {UPLOAD_PART} p ON p.upload_row_id = u.id
         WHERE u.bucket_id = ANY (%(bucket_ids)s::bigint[]) AND u.completed IS NULL
+        UNION ALL
+        SELECT 0, held_bytes FROM {PERSONALDB_GROUP} WHERE bucket_id = ANY (%(bucket_ids)s::bigint[])
     ) held
     """
 )

@@ -32,6 +32,8 @@ class PersonalDbGroupRow(models.Model):
     head_index = models.BigIntegerField()
     snapshot_index = models.BigIntegerField(null=True)
     """The newest entry with all rows, if there is one."""
+    held_bytes = models.BigIntegerField(db_default=0)
+    """Of its entries' payloads that are no objects, for quotas."""
     uid = models.UUIDField()
     """What its entries call it: names may be given again."""
     name = KeyField()

@@ -27,8 +27,10 @@ CREATE = statement(
     WITH held AS MATERIALIZED (
         SELECT bucket_id FROM {BUCKET_STATE} WHERE bucket_id = %(bucket_id)s::bigint AND NOT deleted FOR KEY SHARE
     ), made AS (
-        INSERT INTO {PERSONALDB_GROUP} (bucket_id, name, uid, tables, head_index, head_hash)
-        SELECT held.bucket_id, %(name)s::text, %(uid)s::text::uuid, %(tables)s::text::jsonb, 1, %(hash)s::text FROM held
+        INSERT INTO {PERSONALDB_GROUP} (bucket_id, name, uid, tables, head_index, head_hash, held_bytes)
+        SELECT held.bucket_id, %(name)s::text, %(uid)s::text::uuid, %(tables)s::text::jsonb, 1, %(hash)s::text,
+            coalesce(octet_length(%(payload)s::bytea), 0)
+        FROM held
         ON CONFLICT (bucket_id, name) DO NOTHING
         RETURNING id
     )
@@ -47,6 +49,7 @@ ADD = statement(
     WITH moved AS (
         UPDATE {PERSONALDB_GROUP}
         SET head_index = head_index + 1, head_hash = %(hash)s::text,
+            held_bytes = held_bytes + coalesce(octet_length(%(payload)s::bytea), 0),
             tables = coalesce(%(tables)s::text::jsonb, tables),
             snapshot_index = CASE WHEN %(is_snapshot)s::bool THEN %(index)s::bigint ELSE snapshot_index END
         WHERE id = %(group_id)s::bigint AND bucket_id IS NOT NULL
