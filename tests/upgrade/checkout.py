@@ -86,6 +86,14 @@ def released_file_or_skip(version: str, path: str) -> str:
         raise
 
 
+def released_paths_or_skip(version: str) -> set[str]:
+    try:
+        return set(_git("ls-tree", "-r", "--name-only", commit_of(version)).decode().splitlines())
+    except NotInHistory as missing:
+        _skip_or_fail(missing)
+        raise
+
+
 def _skip_or_fail(missing: NotInHistory) -> None:
     if _is_partial():
         pytest.skip(str(missing))

@@ -13,6 +13,7 @@ import socket
 import time
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import psycopg
@@ -21,6 +22,7 @@ from django.core.management import call_command
 from anvil_site import __version__
 from anvil_site.configuration.env_file import decoded
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_site.databases.lock_waits import giving_way
 from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, expected_migrations, missing_migrations
 from anvil_site.layout import Layout, StorageError
 from anvil_site.node.drives.stores import LocalStore
@@ -70,9 +72,8 @@ def migrate(urls: Mapping[str, str]) -> list[str]:
             # Where one app has all the tables, the others' migrations would do nothing but take seconds.
             only = apps if len(apps) == 1 else ()
             progress = _MigrationProgress(alias, missing_migrations(expected, _applied(urls[alias])))
-            call_command(
-                "migrate", *only, database=alias, verbosity=1, no_color=True, interactive=False, stdout=progress
-            )
+            asked = {"database": alias, "verbosity": 1, "no_color": True, "interactive": False, "stdout": progress}
+            giving_way(alias, partial(call_command, "migrate", *only, **asked))
         connection.rollback()
     return changed
 
@@ -96,18 +97,18 @@ class _MigrationProgress(io.TextIOBase):
     def __init__(self, database: str, missing: Collection[Migration]) -> None:
         self._database = database
         self._names = [f"{app}.{name}" for app, name in missing]
-        self._done = 0
+        self._begun: set[str] = set()
         self._logged_at = time.monotonic()
 
     def write(self, text: str) -> int:
-        if any(f"Applying {name}..." in text for name in self._names):
+        if begun := {name for name in self._names if f"Applying {name}..." in text}:
             if time.monotonic() - self._logged_at >= _PROGRESS_SECONDS:
                 self._logged_at = time.monotonic()
                 logger.info(
                     "Migrating the database",
-                    extra={"database": self._database, "done": self._done, "of": len(self._names)},
+                    extra={"database": self._database, "done": len(self._begun - begun), "of": len(self._names)},
                 )
-            self._done += 1
+            self._begun |= begun  # one that gave way begins again
         return len(text)
 
 

@@ -1,0 +1,131 @@
+"""Migrations run while nodes of the latest release serve: they neither lock its tables for long nor take from it."""
+
+from __future__ import annotations
+
+import logging
+import re
+from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+
+import psycopg
+import pytest
+from django.contrib.postgres.operations import AddIndexConcurrently
+from django.core.management import call_command
+from django.db import connections, migrations, models
+from django.db.migrations.loader import MigrationLoader
+from django.db.migrations.operations.base import Operation
+
+from anvil_site.databases import lock_waits
+from anvil_site.node.start import provisioning
+from tests.support.postgres import Databases, django_connected_to
+from tests.support.waiting import wait_until
+from tests.upgrade.checkout import released_paths_or_skip, releases
+
+FOLDERS = {"control": "control/migrations", "metadata": "dataplane/metadata/migrations"}
+HARMLESS = {
+    ("control.0019_tenant_admins", "control_adminuser"): "a row for each administrator; old rows meet the new rules",
+    ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
+}
+"""Why a migration may do to a table what `dangers` objects to."""
+
+
+def dangers(operation: Operation, tables: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Table and objection. `tables`: those of the release, by the names of their models in small letters."""
+    table = tables.get((getattr(operation, "model_name", "") or getattr(operation, "name", "")).lower())
+    match operation:
+        case migrations.SeparateDatabaseAndState():
+            for each in operation.database_operations:
+                yield from dangers(each, tables)
+        case migrations.RunSQL():
+            for named in sorted(set(tables.values()) & set(re.findall(r"\w+", str(operation.sql)))):
+                yield named, "SQL may lock it for long, or take away what the release reads"
+        case migrations.RunPython():
+            yield "any", "code may change many rows in one transaction: leave that to a background job"
+        case AddIndexConcurrently() | migrations.AlterModelOptions():
+            pass
+        case _ if table is None:
+            pass
+        case migrations.AddField(field=field):
+            if not field.null and not field.has_db_default():
+                yield table, "the release inserts rows without this column: give it null=True or a db_default"
+            if isinstance(field.db_default, models.Func):
+                yield table, "a default that differs for each row rewrites the table"
+            if field.db_index or field.unique:
+                yield table, "no write passes while its index is built: add that with AddIndexConcurrently"
+        case migrations.AddIndex():
+            yield table, "no write passes while the index is built: use AddIndexConcurrently"
+        case _:
+            yield table, "it may read or rewrite all rows under a lock, or take away what the release reads"
+
+
+def test_migrations_since_the_release_are_safe_under_its_load() -> None:
+    paths, loader = released_paths_or_skip(releases()[-1]), MigrationLoader(None)
+    ours = [(app, name) for app, name in loader.disk_migrations if app in FOLDERS]
+    released = [(app, name) for app, name in ours if f"{FOLDERS[app]}/{name}.py" in paths]
+    state = loader.project_state(released).models
+    tables = {
+        app: {name: model.options.get("db_table", f"{app}_{name}") for (of, name), model in state.items() if of == app}
+        for app in FOLDERS
+    }
+    found = {
+        (f"{app}.{name}", table): f"{operation.describe()}: {objection}"
+        for app, name in set(ours) - set(released)
+        for operation in loader.disk_migrations[app, name].operations
+        for table, objection in dangers(operation, tables[app])
+    }
+    assert {where: what for where, what in found.items() if where not in HARMLESS} == {}
+    assert HARMLESS.keys() <= found.keys(), "remove from HARMLESS what nothing objects to"
+
+
+@pytest.mark.parametrize(
+    ("operation", "is_safe"),
+    [
+        (migrations.AddField("Old", "a", models.TextField(null=True)), True),
+        (migrations.AddField("Old", "a", models.TextField(db_default="")), True),
+        (migrations.AddField("Old", "a", models.TextField(default="")), False),
+        (migrations.AddField("Old", "a", models.FloatField(db_default=models.Func(function="random"))), False),
+        (migrations.AddField("Old", "a", models.TextField(null=True, unique=True)), False),
+        (AddIndexConcurrently("Old", models.Index(fields=["a"], name="by_a")), True),
+        (migrations.AddIndex("Old", models.Index(fields=["a"], name="by_a")), False),
+        (migrations.AddIndex("New", models.Index(fields=["a"], name="by_a")), True),
+        (migrations.AlterField("Old", "a", models.BigIntegerField()), False),
+        (migrations.RemoveField("Old", "a"), False),
+        (migrations.RenameField("Old", "a", "b"), False),
+        (migrations.RenameModel("Old", "Other"), False),
+        (migrations.DeleteModel("Old"), False),
+        (migrations.RunSQL("UPDATE old_rows SET a = 1"), False),
+        (migrations.RunPython(migrations.RunPython.noop), False),
+    ],
+    ids=lambda value: value.describe() if isinstance(value, Operation) else None,
+)
+def test_what_is_objected_to(operation: Operation, is_safe: bool) -> None:
+    assert (not list(dangers(operation, {"old": "old_rows"}))) == is_safe
+
+
+def test_requests_do_not_queue_behind_a_migration_that_waits_for_a_backup(
+    databases: Databases, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    def migrate() -> list[str]:
+        try:
+            return provisioning.migrate({"default": databases.global_url, "regional": databases.regional_url})
+        finally:
+            connections.close_all()
+
+    monkeypatch.setattr(lock_waits, "LOCK_TIMEOUT", "100ms")
+    monkeypatch.setattr(lock_waits, "PAUSE_SECONDS", 0.1)
+    caplog.set_level(logging.WARNING, lock_waits.__name__)
+    with (
+        django_connected_to(databases),
+        ThreadPoolExecutor(1) as thread,
+        psycopg.connect(databases.regional_url, autocommit=True) as request,
+        psycopg.connect(databases.regional_url) as backup,
+    ):
+        call_command("migrate", "metadata", "0028", database="regional", verbosity=0)  # 0029 adds a column
+        backup.execute("SELECT FROM object_version")
+        migrating = thread.submit(migrate)
+        wait_until(lambda: migrating.done() or "A migration waits" in caplog.text, "the migration gives way")
+        request.execute("SET lock_timeout = '60s'")
+        request.execute("SELECT FROM object_version")
+        backup.rollback()
+        assert migrating.result() == ["regional"]
+        request.execute("SELECT replication FROM object_version")
