@@ -6,6 +6,7 @@ Must not know: what the files mean.
 
 from __future__ import annotations
 
+import errno
 import os
 import secrets
 import time
@@ -13,6 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
+from anvil_site.backup.ordered_names import in_order
 from dataplane.shards.durable_directory import make_durable_directory, sync_directory
 
 CHUNK_BYTES: Final = 1 << 20
@@ -96,12 +98,11 @@ class FolderTarget:
         path = self._root / name
         try:
             path.unlink(missing_ok=True)
-            if path.parent != self._root and not any(path.parent.iterdir()):
-                path.parent.rmdir()
-        except FileNotFoundError:
-            pass
+            if path.parent != self._root:
+                path.parent.rmdir()  # cheaper than to look whether it is empty
         except OSError as error:
-            raise BackupFailed(f"{path} cannot be removed: {error}") from error
+            if error.errno not in (errno.ENOENT, errno.ENOTEMPTY, errno.EEXIST):
+                raise BackupFailed(f"{path} cannot be removed: {error}") from error
 
 
 class _FileWriting:
@@ -135,14 +136,19 @@ class _FileWriting:
 def _below(folder: Path, prefix: str) -> Iterator[Entry]:
     """What a killed backup left unfinished is no file, and goes after a day."""
     try:
-        with os.scandir(folder) as found:
-            entries = sorted((f"{one.name}/" if one.is_dir() else one.name, one) for one in found)
+        found = os.scandir(folder)
     except FileNotFoundError:
         return
-    for name, entry in entries:
-        if name.endswith("/"):
-            yield from _below(folder / entry.name, prefix + name)
-        elif not name.startswith(_UNFINISHED):
-            yield Entry(prefix + name, entry.stat().st_size)
-        elif time.time() - entry.stat().st_mtime > _LEFT_BEHIND_SECONDS:
-            Path(entry).unlink()
+    with found:
+        for name in in_order(f"{one.name}/" if one.is_dir() else one.name for one in found):
+            if name.endswith("/"):
+                yield from _below(folder / name, prefix + name)
+                continue
+            try:
+                status = (folder / name).stat()
+            except FileNotFoundError:  # a backup that runs has given it its name, or removed it
+                continue
+            if not name.startswith(_UNFINISHED):
+                yield Entry(prefix + name, status.st_size)
+            elif time.time() - status.st_mtime > _LEFT_BEHIND_SECONDS:
+                (folder / name).unlink()

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import gzip
 import os
+import tracemalloc
 from pathlib import Path
 
 import pytest
 
+from anvil_site.backup import ordered_names
 from anvil_site.backup.manifest import (
     Manifest,
     blob_file,
@@ -88,6 +90,36 @@ def test_content_stays_as_long_as_a_backup_needs_it(target: FolderTarget) -> Non
         blob_file(blob_id) for blob_id in ("bbbbbbbb", "cccccccc", "ddddddddd")
     ]
     assert {entry.name.split("/")[1] for entry in target.entries("backups")} == set(complete_backups(target))
+
+
+@pytest.mark.parametrize("count", [0, 1, 4, 5, 12, 13, 200])
+def test_names_are_ordered_however_many_runs_they_fill(count: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ordered_names, "RUN_NAMES", 4)
+    monkeypatch.setattr(ordered_names, "RUNS_AT_ONCE", 3)
+    odd = ["line\nend", "line", "\udcff", "\N{SNOWMAN}/"]
+    names = [*odd, *(os.urandom(4).hex() for _ in range(count))][:count]
+    assert list(ordered_names.in_order(names)) == sorted(names)
+
+
+def test_a_large_folder_is_listed_in_the_memory_of_a_small_one(
+    target: FolderTarget, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """All blobs of four hours and a half lie in one."""
+    monkeypatch.setattr(ordered_names, "RUN_NAMES", 100)
+    monkeypatch.setattr(ordered_names, "RUNS_AT_ONCE", 4)
+    peaks = []
+    for count in (400, 4_000):
+        (tmp_path / str(count)).mkdir()
+        for number in range(count):
+            (tmp_path / f"{count}/{number:036}").touch()
+        tracemalloc.start()
+        try:
+            names = enumerate(entry.name for entry in target.entries(str(count)))
+            assert sum(name == f"{count}/{number:036}" for number, name in names) == count
+            peaks.append(tracemalloc.get_traced_memory()[1])
+        finally:
+            tracemalloc.stop()
+    assert peaks[1] < 3 * peaks[0]
 
 
 def test_a_backup_is_chosen_by_its_time(target: FolderTarget, tmp_path: Path) -> None:

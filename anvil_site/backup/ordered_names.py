@@ -1,0 +1,52 @@
+"""Sorts any number of names in little memory: what is too much goes through temporary files.
+
+Must not know: what the names are of.
+"""
+
+from __future__ import annotations
+
+import json
+import tempfile
+from collections.abc import Iterable, Iterator
+from heapq import merge
+from itertools import islice
+from typing import IO, Final
+
+RUN_NAMES: Final = 10_000
+"""So many are sorted in memory: a megabyte."""
+RUNS_AT_ONCE: Final = 32
+"""So many files of one length are merged into one, so that few are open."""
+
+
+def in_order(names: Iterable[str]) -> Iterator[str]:
+    """All are read before the first is given. Raises `OSError` where the folder of temporary files is full."""
+    rest = iter(names)
+    levels: list[list[IO[str]]] = []
+    try:
+        while len(run := sorted(islice(rest, RUN_NAMES))) == RUN_NAMES:
+            _add(levels, 0, run)
+        yield from merge(run, *(_read(file) for files in levels for file in files))
+    finally:
+        for files in levels:
+            _close(files)
+
+
+def _add(levels: list[list[IO[str]]], level: int, run: Iterable[str]) -> None:
+    if level == len(levels):
+        levels.append([])
+    files = levels[level]
+    files.append(tempfile.TemporaryFile("w+", encoding="ascii"))  # noqa: SIM115 - `in_order` closes it
+    files[-1].writelines(json.dumps(name) + "\n" for name in run)
+    if len(files) == RUNS_AT_ONCE:
+        _add(levels, level + 1, merge(*map(_read, files)))
+        _close(files)
+
+
+def _read(file: IO[str]) -> Iterator[str]:
+    file.seek(0)
+    return map(json.loads, file)
+
+
+def _close(files: list[IO[str]]) -> None:
+    while files:
+        files.pop().close()
