@@ -1,28 +1,31 @@
-"""SQLite files that people share (PersonalDB): how far each is, and who changed it last."""
+"""SQLite files that people share (PersonalDB): how far each is, who changes it, and whether its chain is whole."""
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import UTC, datetime
 
 from django.contrib import admin
-from django.db.models import QuerySet
+from django.db.models import CharField, Func, QuerySet
 from django.http import HttpRequest
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 from control.admin.base import ConsoleAdmin
 from control.models import Bucket
-from dataplane.metadata.models import PersonalDbEntryRow, PersonalDbGroupRow
-from dataplane.personaldb.entries import Statement, read_statement
+from dataplane.metadata.models import PersonalDbEntryRow, PersonalDbGroupRow, PersonalDbKeyRow
+from dataplane.personaldb.entries import GENESIS, BadEntry, Statement, check_entry, read_statement, sha256
 
 SHOWN_ENTRIES = 20
+CHECKED_ENTRIES = 500
+"""The newest; more would keep the page waiting."""
 
 
 @admin.register(PersonalDbGroupRow)
 class PersonalDbGroupAdmin(ConsoleAdmin):
     list_display = ("shared_as", "head_index", "last_change")
     search_fields = ("name",)
-    readonly_fields = ("shared_as", "created", "head_index", "snapshot_index", "history")
+    readonly_fields = ("shared_as", "created", "head_index", "snapshot_index", "chain", "members", "history")
     ordering = ("id",)
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[PersonalDbGroupRow]:
@@ -38,6 +41,25 @@ class PersonalDbGroupAdmin(ConsoleAdmin):
     def last_change(self, group: PersonalDbGroupRow) -> str:
         return next((f"{_moment(found)} by {found.author}" for found in _entries(group, 1)), "-")
 
+    @admin.display(description="Chain")
+    def chain(self, group: PersonalDbGroupRow) -> str:
+        first = max(group.head_index - CHECKED_ENTRIES + 1, 1)
+        try:
+            _check(group, first)
+        except BadEntry as fault:
+            return f"Damaged: {fault}. Restore the regional database from a backup."
+        return (
+            f"Entries {first} to {group.head_index} are as they were signed. "
+            "“anvil personaldb verify” checks a device's whole history, with changes that are objects."
+        )
+
+    @admin.display(description="Who sent changes lately")
+    def members(self, group: PersonalDbGroupRow) -> SafeString:
+        last = {found.author: found for found in reversed(_entries(group, CHECKED_ENTRIES))}
+        rows = ((author, _moment(found), found.index) for author, found in sorted(last.items()))
+        lines = format_html_join("", "<tr><td>{}</td><td>{}</td><td>entry {}</td></tr>", rows)
+        return format_html("<table>{}</table>", lines)
+
     @admin.display(description="Last entries")
     def history(self, group: PersonalDbGroupRow) -> SafeString:
         rows = (
@@ -48,9 +70,32 @@ class PersonalDbGroupAdmin(ConsoleAdmin):
 
 
 def _entries(group: PersonalDbGroupRow, count: int) -> list[Statement]:
-    """The newest first."""
+    """The newest first, but for those that cannot be read."""
     rows = PersonalDbEntryRow.objects.filter(group_id=group.pk).order_by("-index").values_list("statement", flat=True)
-    return [read_statement(text) for text in rows[:count]]
+    found = []
+    for text in rows[:count]:
+        with suppress(BadEntry):
+            found.append(read_statement(text))
+    return found
+
+
+def _check(group: PersonalDbGroupRow, first: int) -> None:
+    """From this entry to the head. Raises `BadEntry`."""
+    keys = {name: bytes(key) for name, key in PersonalDbKeyRow.objects.values_list("name", "public_key")}
+    digest = Func("payload", template="encode(sha256(%(expressions)s), 'hex')", output_field=CharField())
+    rows = PersonalDbEntryRow.objects.filter(group_id=group.pk, index__range=(first - 1, group.head_index))
+    found = {index: rest for index, *rest in rows.values_list("index", "statement", "signature", digest)}
+    previous = sha256(found[first - 1][0]) if first - 1 in found else GENESIS
+    for index in range(first, group.head_index + 1):
+        if index not in found:
+            raise BadEntry(f"entry {index}: it is missing")
+        text, signature, payload_hash = found[index]
+        statement = check_entry(text, bytes(signature), keys, group=str(group.uid), index=index, previous=previous)
+        if payload_hash not in (None, statement.payload_hash):
+            raise BadEntry(f"entry {index}: its changes are not those that were agreed")
+        previous = sha256(text)
+    if previous != group.head_hash:
+        raise BadEntry(f"entry {group.head_index}: it is not the group's head")
 
 
 def _moment(statement: Statement) -> str:

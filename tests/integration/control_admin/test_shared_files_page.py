@@ -5,11 +5,12 @@ from __future__ import annotations
 import uuid
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from django.test import Client
 from django.urls import reverse
 
-from dataplane.metadata.models import PersonalDbEntryRow, PersonalDbGroupRow
-from dataplane.personaldb.entries import GENESIS, Kind, Statement
+from dataplane.metadata.models import PersonalDbEntryRow, PersonalDbGroupRow, PersonalDbKeyRow
+from dataplane.personaldb.entries import GENESIS, Kind, Statement, sha256
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 
@@ -26,3 +27,29 @@ def test_who_changed_a_file_last(viewer_client: Client) -> None:
     assert "2001-09-09 01:46 by app:acme/&lt;phone&gt;" in listing
     page = viewer_client.get(reverse("admin:metadata_personaldbgrouprow_change", args=[group.pk])).content.decode()
     assert "app:acme/laptop" in page
+
+
+def test_the_chain_is_checked(viewer_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    key, previous = Ed25519PrivateKey.generate(), GENESIS
+    PersonalDbKeyRow.objects.create(name="k", public_key=key.public_key().public_bytes_raw(), sealed_key=b"")
+    group = PersonalDbGroupRow.objects.create(bucket_id=7, name="notes", uid=uuid.uuid4(), head_index=3, tables={})
+    for index in (1, 2, 3):
+        text = Statement(str(group.uid), index, previous, Kind.CHANGESET, sha256(b"x"), 1, "ann", 10**15, "k").text()
+        signature, previous = key.sign(text.encode()), sha256(text)
+        PersonalDbEntryRow.objects.create(
+            group_id=group.pk, index=index, statement=text, signature=signature, payload=b"x"
+        )
+    PersonalDbGroupRow.objects.update(head_hash=previous)
+
+    def page() -> str:
+        return viewer_client.get(reverse("admin:metadata_personaldbgrouprow_change", args=[group.pk])).content.decode()
+
+    assert "Entries 1 to 3 are as they were signed" in page()
+    assert "<td>ann</td><td>2001-09-09 01:46</td><td>entry 3</td>" in page()
+    monkeypatch.setattr("control.admin.personaldb.CHECKED_ENTRIES", 2)
+    assert "Entries 2 to 3 are as they were signed" in page()
+    second = PersonalDbEntryRow.objects.filter(index=2)
+    second.update(payload=b"y")
+    assert "Damaged: entry 2: its changes are not" in page()
+    second.update(statement="[")
+    assert "Damaged: entry 2: an entry cannot be read" in page()
