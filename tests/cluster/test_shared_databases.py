@@ -9,6 +9,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 from email.utils import parsedate_to_datetime
+from pathlib import Path
 
 import psycopg
 import pytest
@@ -18,6 +19,7 @@ from tests.support.cluster.cluster import Cluster, running_cluster
 from tests.support.cluster.member import Member
 from tests.support.cluster.revocation import seconds_to_revoke
 from tests.support.crashes.crash_load import content
+from tests.support.programs.personaldb import SCHEMA, Device
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
@@ -187,6 +189,54 @@ def test_the_others_go_on_when_a_node_dies(cluster: Cluster) -> None:
         victim.wait_ready()
     assert victim.node.description["node_id"] == identity
     assert victim.app.raw("GET", f"/survives/{others[0].host.name}").body == b"new"
+
+
+def test_a_sqlite_file_is_shared_over_any_node_while_one_dies(cluster: Cluster, tmp_path: Path) -> None:
+    pytest.importorskip("apsw")
+    members, victim = cluster.members, cluster.members[0]
+    assert victim.app.raw("PUT", "/team").status == 200
+    devices = [Device(tmp_path / member.host.name, member.app) for member in members]
+
+    def sync(*some: Device) -> None:
+        for process in [device.start("sync", "notes.db", "--group", "team/notes") for device in some]:
+            _, errors = process.communicate()
+            assert process.returncode == 0, errors
+
+    def head() -> int:
+        return int(json.loads(members[1].app.raw("GET", "/team/notes", "personaldb&after=99").body)["index"])
+
+    devices[0].sql(SCHEMA)
+    devices[0].anvil("create", "notes.db", "--group", "team/notes")
+    sync(*devices[1:])
+    for device in devices:
+        device.sql("INSERT INTO notes (title) VALUES (?)", device.folder.name)
+    syncs = [device.start("sync", "notes.db") for device in devices]
+    wait_until(lambda: head() > 1, "the quickest has sent its note")
+    syncs[1].kill()
+    victim.kill()
+    try:
+        syncs[0].kill()  # it would ask its dead node again and again
+        for process in syncs:
+            process.communicate()
+        for device, member in zip(devices, (members[1], members[2], members[1]), strict=True):
+            device.use(member.app)
+        sync(*devices)
+    finally:
+        victim.start()
+        victim.wait_ready()
+    for device in devices:
+        device.use(victim.app)
+    sync(*devices)
+    first, *others = (device.sql("SELECT title, id FROM notes ORDER BY title") for device in devices)
+    assert others == [first, first]
+    assert [title for title, _ in first] == [device.folder.name for device in devices]
+    assert devices[1].anvil("verify", "notes.db")[0]["entries"] == head() == 4
+
+    with psycopg.connect(cluster.databases.regional_url) as connection:
+        connection.execute("UPDATE personaldb_entry SET payload = overlay(payload PLACING 'x' FROM 9) WHERE index = 3")
+    refusal = devices[0].refusal("sync", "new.db", "--group", "team/notes")
+    assert "entry 3: its changes are not those that were agreed" in refusal
+    assert not (devices[0].folder / "new.db").exists()
 
 
 def test_a_node_without_its_databases_says_so_and_comes_back(cluster: Cluster) -> None:

@@ -32,6 +32,10 @@ class Device:
         }
         compile_once(self.environment)
 
+    def use(self, app: App) -> None:
+        """Another node from now on."""
+        self.environment["AWS_ENDPOINT_URL"] = app.url
+
     def start(self, *arguments: str) -> subprocess.Popen[str]:
         command = [sys.executable, str(ROOT / "manage.py"), "personaldb", *arguments]
         pipe = subprocess.PIPE
