@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import functools
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, NoReturn
 
@@ -116,12 +116,12 @@ class Context:
     async def send_initial_metadata(self, metadata: Iterable[tuple[str, str | bytes]]) -> None:
         self._call.send_head(metadata)
 
-    async def write(self, reply: Any) -> None:
-        await self._call.send(reply)
+    def write(self, reply: Any) -> Awaitable[None]:
+        return self._call.send(reply)
 
     async def write_only(self, reply: Any) -> None:
         """As `write`, where nothing was written before, and the call ends with it: both leave together."""
-        await self._call.send(reply, only=True)
+        self._call.keep_for_end(reply)
 
     async def abort(
         self, code: grpc.StatusCode, details: str = "", trailing_metadata: Iterable[tuple[str, str | bytes]] = ()
@@ -274,7 +274,7 @@ class DirectCall:
             asked = decode(asked)
         if not handler.response_streaming:
             behave = handler.stream_unary if handler.request_streaming else handler.unary_unary
-            await self.send(await behave(asked, context), only=True)
+            self.keep_for_end(await behave(asked, context))
             return
         behave = handler.stream_stream if handler.request_streaming else handler.unary_stream
         replies = behave(asked, context)
@@ -288,8 +288,28 @@ class DirectCall:
     def send_head(self, metadata: Iterable[tuple[str, str | bytes]]) -> None:
         self._stream.send_head([*HEAD, *grpc_wire.encode_metadata(metadata)])
 
-    async def send(self, reply: Any, *, only: bool = False) -> None:
-        """Waits while the client does not read. `only`: none came before, and none follows."""
+    async def send(self, reply: Any) -> None:
+        """Waits while the client does not read."""
+        head, data = self._encoded(reply)
+        try:
+            if not self._stream.reply_begun:
+                self._stream.send_head(_HEAD)
+            await self._stream.write_with_head(grpc_wire.message_head(len(head) + len(data)) + head, data)
+        except ClientGone:
+            raise asyncio.CancelledError from None
+
+    def keep_for_end(self, reply: Any) -> None:
+        """For a reply that none came before and none follows."""
+        head, data = self._encoded(reply)
+        size = len(head) + len(data)
+        prefix = grpc_wire.message_head(size)
+        if size < COPIED_BYTES:
+            self._only = (prefix + head + data, b"")
+        else:
+            self._only = (prefix + head, data) if data else (prefix, head)
+
+    def _encoded(self, reply: Any) -> tuple[bytes, bytes | memoryview]:
+        """The bytes of a message, in two parts."""
         if isinstance(reply, LongMessage):
             head, data = reply
         else:
@@ -302,16 +322,4 @@ class DirectCall:
                     grpc_wire.RESOURCE_EXHAUSTED, f"the reply has {size} bytes, at most {most} are allowed"
                 )
             )
-        prefix = grpc_wire.message_head(size)
-        if only:
-            if size < COPIED_BYTES:
-                self._only = (prefix + head + data, b"")
-            else:
-                self._only = (prefix + head, data) if data else (prefix, head)
-            return
-        try:
-            if not self._stream.reply_begun:
-                self._stream.send_head(_HEAD)
-            await self._stream.write_with_head(prefix + head, data)
-        except ClientGone:
-            raise asyncio.CancelledError from None
+        return head, data

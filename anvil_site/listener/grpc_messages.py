@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
-
 from anvil_site.listener import grpc_wire
 from anvil_site.listener.limits import Limits
 from anvil_site.listener.streams import Stream
@@ -27,31 +25,43 @@ class PartialMessages:
 class RequestMessages:
     """One after the other. Must be closed: what is held of an unfinished one counts until then."""
 
+    __slots__ = ("_held_bytes", "_in_pieces", "_limit_bytes", "_partial", "_reader", "_ready", "_stream")
+
     def __init__(self, stream: Stream, limits: Limits, partial: PartialMessages, *, in_pieces: bool = False) -> None:
         """`in_pieces`: long messages may be tuples of their pieces."""
         self._in_pieces = in_pieces
         self._stream = stream
         self._partial = partial
-        self._reader = grpc_wire.MessageReader(limits.grpc_message_bytes)
-        self._ready: deque[grpc_wire.Message] = deque()
+        self._limit_bytes = limits.grpc_message_bytes
+        self._reader: grpc_wire.MessageReader | None = None
+        """Made when it is needed: most bodies are one message, which has come in one piece."""
+        self._ready: list[grpc_wire.Message] = []
+        """The next one is the last."""
         self._held_bytes = 0
 
     async def next(self) -> grpc_wire.Message | None:
         """None at the end. Raises `GrpcRefusal` and `ClientGone`."""
-        ready, reader = self._ready, self._reader
-        while not ready:
+        while not self._ready:
             pieces = await self._stream.read_pieces()
+            reader = self._reader
             if not pieces:
-                reader.finish()
+                if reader is not None:
+                    reader.finish()
                 return None
+            if reader is None:
+                if len(pieces) == 1 and (only := grpc_wire.only_message(pieces[0], self._limit_bytes)) is not None:
+                    return only
+                reader = self._reader = grpc_wire.MessageReader(self._limit_bytes)
             for piece in pieces:
-                ready.extend(reader.feed(piece))
+                self._ready += reader.feed(piece)
+            self._ready.reverse()
             if reader.held_bytes != self._held_bytes:
                 change, self._held_bytes = reader.held_bytes - self._held_bytes, reader.held_bytes
                 self._partial.change(change)
-        message = ready.popleft()
+        message = self._ready.pop()
         return message if self._in_pieces else grpc_wire.whole(message)
 
     def close(self) -> None:
-        self._partial.change(-self._held_bytes)
-        self._held_bytes = 0
+        if self._held_bytes:
+            self._partial.change(-self._held_bytes)
+            self._held_bytes = 0

@@ -162,6 +162,15 @@ def whole(message: Message) -> bytes | memoryview:
     return b"".join(message) if isinstance(message, tuple) else message
 
 
+def only_message(body: memoryview | bytearray, limit_bytes: int) -> bytes | memoryview | None:
+    """The message of a body that is just one; None: the body is for `MessageReader`."""
+    length = len(body) - PREFIX_BYTES
+    if not 0 <= length <= limit_bytes or int.from_bytes(body[:PREFIX_BYTES]) != length:
+        return None
+    message = memoryview(body)[PREFIX_BYTES:]
+    return message if length >= LONG_BYTES else bytes(message)
+
+
 class MessageReader:
     """Cuts a request body into messages, one after the other, each at most `limit_bytes`."""
 

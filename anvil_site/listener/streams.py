@@ -204,22 +204,24 @@ class Stream:
             self._reply_complete()
 
     async def write_with_head(self, head: bytes, data: bytes | memoryview) -> None:
-        """The same for `data` with a few bytes before it, which do not cost a copy of all the others."""
+        """The same for `data` with a few bytes before it, which do not cost a copy of all the others.
+
+        Many bytes have left when it returns: the next ones would only wait in memory, and get cold there."""
         if len(data) < COPIED_BYTES:
             whole = head + data if data else head
             if self.unsent or self.gone or self.reply_ended or not self._owner.outlet.send_at_once(self, whole):
                 await self.write(whole)
-            self.moved_seconds = self._owner.now()
-            return
-        if self.unsent:
+        else:
+            if self.unsent:
+                await self._drained()
+            self._check_open()
+            view = memoryview(data)
+            if not self._owner.outlet.send_long(self, head, view):
+                self._behind = view
+                await self.write(head)
+        self.moved_seconds = self._owner.now()
+        if self.unsent and len(head) + len(data) >= COPIED_BYTES:
             await self._drained()
-        self._check_open()
-        view = memoryview(data)
-        if self._owner.outlet.send_long(self, head, view):
-            self.moved_seconds = self._owner.now()
-            return
-        self._behind = view
-        await self.write(head)
 
     def answer(self, headers: Headers, head: bytes, data: bytes | memoryview, trailers: Headers) -> bool:
         """A whole reply in one write; `data`, if there is any, without a copy. False: the peer has no room for it now,

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass, field
+from types import MappingProxyType
 from typing import NamedTuple, Protocol
 
 from dataplane.contracts import (
@@ -30,21 +30,19 @@ from dataplane.search.query import Query
 from dataplane.search.searches import Page, Searches
 
 
-@dataclass(frozen=True, slots=True)
-class Caller:
+class Caller(NamedTuple):
     """Who calls, and from where. `Callers.caller` makes one of a call."""
 
     principal: Principal
     address: str = ""
     """Of the other end of the connection; a trusted proxy may say in `headers` for whom it calls."""
     scheme: str = "http"
-    headers: Mapping[bytes, bytes] = field(default_factory=dict)
+    headers: Mapping[bytes, bytes] = MappingProxyType({})
     """`user-agent` and what proxies add."""
     request_id: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class Wanted:
+class Wanted(NamedTuple):
     """What a call wants to do."""
 
     caller: Caller
@@ -53,9 +51,9 @@ class Wanted:
     bucket: str = ""
     key: str = ""
     """Empty in an operation on objects: each one is asked for by `Admitted.find_object`."""
-    query: Mapping[str, str] = field(default_factory=dict)
+    query: Mapping[str, str] = MappingProxyType({})
     """`versionId`, `prefix`, `delimiter`, `max-keys`."""
-    headers: Mapping[str, str] = field(default_factory=dict)
+    headers: Mapping[str, str] = MappingProxyType({})
     """Names in lower case: those of a new object, and `x-amz-copy-source`."""
 
 
@@ -167,11 +165,11 @@ class Admitted(Protocol):
         """The same, to send `length` bytes of an object."""
         ...
 
-    async def received(self, count: int) -> None:
+    def received(self, count: int) -> Awaitable[None]:
         """Must follow each piece of a body: waits where the tenant sends faster than it may."""
         ...
 
-    async def sending(self, count: int) -> None:
+    def sending(self, count: int) -> Awaitable[None]:
         """Must precede each piece of a reply, likewise."""
         ...
 

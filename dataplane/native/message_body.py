@@ -6,7 +6,7 @@ gRPC ends the stream of a caller that went away like any other, so a body counts
 from __future__ import annotations
 
 import base64
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Sequence
 from typing import Any, Final, Protocol
 
 from dataplane.checksums import Md5Digest, RunningDigest, new_digest
@@ -21,7 +21,7 @@ SHA256_BYTES: Final = 32
 
 
 class Pace(Protocol):
-    async def received(self, count: int) -> None: ...
+    def received(self, count: int) -> Awaitable[None]: ...
 
 
 async def first_of(requests: AsyncIterator[Any]) -> Any:
@@ -59,8 +59,9 @@ class MessageBody:
         self._whole = False
         self._md5 = Md5Digest()
         self._kept = kept or (ChecksumAlgorithm.SHA256 if sha256 else ChecksumAlgorithm.CRC64NVME)
-        wanted = {self._kept, ChecksumAlgorithm.SHA256} if sha256 else {self._kept}
-        self._running: dict[ChecksumAlgorithm, RunningDigest] = {each: new_digest(each) for each in wanted}
+        self._running: dict[ChecksumAlgorithm, RunningDigest] = {self._kept: new_digest(self._kept)}
+        if sha256 and self._kept is not ChecksumAlgorithm.SHA256:
+            self._running[ChecksumAlgorithm.SHA256] = new_digest(ChecksumAlgorithm.SHA256)
         self.checksum: Checksum | None = None
 
     @property

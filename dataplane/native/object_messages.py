@@ -60,8 +60,8 @@ def require_key(key: str) -> None:
 
 def described(headers: messages.Headers, metadata: Mapping[str, str], storage_class: str) -> dict[str, str]:
     """S3's headers of what a caller says of an object. Raises `InvalidArgument` for what no header can hold."""
-    found = {name.replace("_", "-"): getattr(headers, name) for name in _HEADERS if getattr(headers, name)}
-    for name, value in metadata.items():
+    found = {field.name.replace("_", "-"): value for field, value in headers.ListFields()}
+    for name, value in metadata.items() if metadata else ():
         if _NAME.fullmatch(name) is None:
             raise InvalidArgument("metadata", name[:100], "names are lower-case letters, digits and !#$%&'*+-.^_`|~")
         found[f"x-amz-meta-{name}"] = value

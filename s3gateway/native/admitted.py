@@ -5,7 +5,7 @@ Implements `dataplane.native.authorizer.Admitted` over the code of S3's operatio
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Sequence
 
 from dataplane.contracts import BucketRecord, Deleted, DeleteItem, ObjectAttributes, ObjectVersion, UploadRecord
 from dataplane.errors import AccessDenied, CustomerKeyNeeded, DomainError, InvalidArgument, NoSuchUpload, WrongRegion
@@ -187,12 +187,12 @@ class AdmittedCall:
         if version.inline is None:
             await self._call.hold(memory_of_reply(version.size, length, self._call.settings))
 
-    async def received(self, count: int) -> None:
+    def received(self, count: int) -> Awaitable[None]:
         self.received_bytes += count
         self._call.flight.touch()
-        await self._call.flight.receive_slowly(count)
+        return self._call.flight.receive_slowly(count)
 
-    async def sending(self, count: int) -> None:
+    def sending(self, count: int) -> Awaitable[None]:
         self.sent_bytes += count
         self._call.flight.touch()
-        await self._call.flight.send_slowly(count)
+        return self._call.flight.send_slowly(count)

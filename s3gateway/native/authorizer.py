@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import re
 from types import TracebackType
 from typing import Final
 from urllib.parse import quote, urlencode
@@ -36,6 +37,7 @@ from s3gateway.services import Services
 logger = logging.getLogger(__name__)
 
 _ROWS: Final = {row.name: row for row in OPERATIONS}
+_NEEDS_NO_QUOTING: Final = re.compile(r"[A-Za-z0-9/._~-]*").fullmatch
 
 
 class NativeAuthorizer:
@@ -88,14 +90,14 @@ class NativeAuthorizer:
 
     def call(self, wanted: Wanted, flight: Flight) -> Call:
         caller, operation = wanted.caller, _ROWS[wanted.operation]
-        query, headers = b"", caller.headers
+        path, query, headers = f"/{wanted.bucket}/{wanted.key}", b"", caller.headers
         if wanted.query:
             query = urlencode(wanted.query).encode()
         if wanted.headers:
             headers = {**headers, **{name.encode(): value.encode() for name, value in wanted.headers.items()}}
         request = S3Request(
             operation.method,
-            quote(f"/{wanted.bucket}/{wanted.key}").encode(),
+            (path if _NEEDS_NO_QUOTING(path) else quote(path)).encode(),
             query,
             headers,
             client_host=caller.address,

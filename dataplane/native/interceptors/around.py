@@ -9,7 +9,6 @@ import asyncio
 import inspect
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from types import TracebackType
 from typing import Any, Final
 
 import grpc
@@ -49,8 +48,14 @@ def _one(
     behaviour: Callable[[Any, Any], Awaitable[Any]], method: str, check: Callable[[Any], Any]
 ) -> Callable[[Any, Any], Awaitable[Any]]:
     async def call(request: Any, context: Any) -> Any:
-        async with _Around(method, context):
-            return await behaviour(check(request), context)
+        began = _begin(context)
+        try:
+            reply = await behaviour(check(request), context)
+        except BaseException as error:
+            await _fail(method, context, began, error)
+            raise
+        _count(method, context, began)
+        return reply
 
     return call
 
@@ -60,9 +65,14 @@ def _many(behaviour: Callable[[Any, Any], Any], method: str, check: Callable[[An
         return _one(behaviour, method, check)
 
     async def call(request: Any, context: Any) -> AsyncIterator[Any]:
-        async with _Around(method, context):
+        began = _begin(context)
+        try:
             async for reply in behaviour(check(request), context):
                 yield reply
+        except BaseException as error:
+            await _fail(method, context, began, error)
+            raise
+        _count(method, context, began)
 
     return call
 
@@ -70,35 +80,28 @@ def _many(behaviour: Callable[[Any, Any], Any], method: str, check: Callable[[An
 _SUCCEEDED: Final = grpc.StatusCode.OK.name
 
 
-class _Around:
-    """Entered before the servicer runs, left after it. Every call has a task of its own."""
+def _begin(context: Any) -> float:
+    """Before the servicer runs, in the call's own task. Returns the time."""
+    made = choose_request_id(context.invocation_metadata() or ())
+    request_id.set(made)
+    context.set_trailing_metadata(((REQUEST_ID_KEY, made),))
+    return time.monotonic()
 
-    __slots__ = ("_began", "_context", "_method")
 
-    def __init__(self, method: str, context: Any) -> None:
-        self._method = method
-        self._context = context
-        self._began = time.monotonic()
+def _count(method: str, context: Any, began: float) -> None:
+    """After a servicer that returned."""
+    code = context.code()
+    count_call(method, _SUCCEEDED if code is None else name_of(code), time.monotonic() - began)
 
-    async def __aenter__(self) -> None:
-        context = self._context
-        made = choose_request_id(context.invocation_metadata() or ())
-        request_id.set(made)
-        context.set_trailing_metadata(((REQUEST_ID_KEY, made),))
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
-    ) -> None:
-        context, failed = self._context, error is not None
-        if not failed and context.code() is None:
-            count_call(self._method, _SUCCEEDED, time.monotonic() - self._began)
-            return
-        try:
-            if isinstance(error, Exception) and not isinstance(error, grpc.aio.AbortError):
-                await answer_error(error, self._method, context)
-        finally:
-            if isinstance(error, asyncio.CancelledError):
-                code = grpc.StatusCode.CANCELLED.name
-            else:
-                code = name_of(context.code(), grpc.StatusCode.UNKNOWN if failed else grpc.StatusCode.OK)
-            count_call(self._method, code, time.monotonic() - self._began)
+async def _fail(method: str, context: Any, began: float, error: BaseException) -> None:
+    """After one that raised. Raises `AbortError` in place of an error that has no status yet."""
+    try:
+        if isinstance(error, Exception) and not isinstance(error, grpc.aio.AbortError):
+            await answer_error(error, method, context)
+    finally:
+        if isinstance(error, asyncio.CancelledError):
+            code = grpc.StatusCode.CANCELLED.name
+        else:
+            code = name_of(context.code(), grpc.StatusCode.UNKNOWN)
+        count_call(method, code, time.monotonic() - began)

@@ -17,7 +17,14 @@ import uvicorn
 from hpack import Encoder
 from uvicorn.server import ServerState
 
-from anvil_site.listener.grpc_wire import GrpcRefusal, MessageReader, decode_metadata, frame_message, timeout_seconds
+from anvil_site.listener.grpc_wire import (
+    GrpcRefusal,
+    MessageReader,
+    decode_metadata,
+    frame_message,
+    only_message,
+    timeout_seconds,
+)
 from anvil_site.listener.h2_connection import PREFACE
 from anvil_site.listener.limits import Limits
 from anvil_site.listener.protocol import mux_protocol
@@ -216,6 +223,8 @@ def run_grpc(data: bytes) -> None:
 
 def _grpc_messages(data: bytes) -> None:
     limit = 1000
+    if (only := only_message(memoryview(data), limit)) is not None:
+        assert frame_message(bytes(only)) == data and len(only) <= limit
     whole = MessageReader(limit).feed(data)
     assert all(len(message) <= limit for message in whole)
     reader = MessageReader(limit)

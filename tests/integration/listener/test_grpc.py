@@ -215,7 +215,7 @@ def test_a_client_that_does_not_read_makes_the_server_wait(server: Running, echo
         client.wait(lambda: len(client.replies[call].body) == 65535, "the window to be used up")
         assert client.reply(client.request("GET", "/bytes/0")).status == 200
         client.ping()
-        assert echo.sent < 100
+        assert echo.sent == 0, "no further message is made while one waits"
 
 
 def test_a_server_that_does_not_read_makes_the_client_wait(server: Running) -> None:

@@ -119,3 +119,18 @@ def test_details_survive(details: str) -> None:
     assert message.isascii()
     assert not set(message) & set(range(0x20))
     assert grpc_wire.decode_status_message(message) == details
+
+
+@pytest.mark.parametrize("size", [0, 1, grpc_wire.LONG_BYTES - 1, grpc_wire.LONG_BYTES])
+def test_a_body_of_one_message_needs_no_reader(size: int) -> None:
+    message = bytes(number % 251 for number in range(size))
+    assert grpc_wire.only_message(memoryview(grpc_wire.frame_message(message)), size) == message
+
+
+@pytest.mark.parametrize(
+    "body",
+    [b"", b"\0\0\0\0", b"\0\0\0\0\2a", b"\0\0\0\0\1ab", b"\1\0\0\0\1a", b"\0\0\0\0\4long"],
+    ids=["nothing", "half a prefix", "half a message", "more behind it", "compressed", "past the limit"],
+)
+def test_other_bodies_are_left_to_the_reader(body: bytes) -> None:
+    assert grpc_wire.only_message(memoryview(body), 3) is None
