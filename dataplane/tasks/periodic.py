@@ -57,9 +57,25 @@ def _record_run(job: PeriodicJob, error: BaseException | None) -> None:
     metrics.JOB_RUNS.labels(job.name, "failed" if error else "done").inc()
     if error is None:
         metrics.JOB_LAST_DONE.labels(job.name).set_to_current_time()
-    elif isinstance(error, MetadataUnavailable) or isinstance(error.__cause__, psycopg.OperationalError):
-        logger.warning("Periodic job failed: no database", extra={"job": job.name, "error": str(error).strip()})
-    elif isinstance(error, Unavailable):
-        logger.warning("Periodic job failed", extra={"job": job.name, "error": str(error)})
     else:
-        logger.error("Periodic job failed", exc_info=error, extra={"job": job.name})
+        say_failure(logger, "Periodic job failed", error, job=job.name)
+
+
+def say_failure(log: logging.Logger, what: str, error: BaseException, **about: object) -> None:
+    """With a traceback only where it may be a mistake of ours, not where something that the work needs is away."""
+    if _is_without_database(error):
+        log.warning("%s: no database", what, extra={**about, "error": str(_first(error)).strip()})
+    elif isinstance(error, Unavailable):
+        log.warning(what, extra={**about, "error": str(error)})
+    else:
+        log.error(what, exc_info=error, extra=about)
+
+
+def _is_without_database(error: BaseException) -> bool:
+    if isinstance(error, BaseExceptionGroup):
+        return all(map(_is_without_database, error.exceptions))
+    return isinstance(error, MetadataUnavailable) or isinstance(error.__cause__, psycopg.OperationalError)
+
+
+def _first(error: BaseException) -> BaseException:
+    return _first(error.exceptions[0]) if isinstance(error, BaseExceptionGroup) else error

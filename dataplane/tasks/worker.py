@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataplane import metrics
 from dataplane.clock import SYSTEM_CLOCK, Clock
 from dataplane.tasks.changes import Changes
-from dataplane.tasks.periodic import rest, run_periodically
+from dataplane.tasks.periodic import rest, run_periodically, say_failure
 from dataplane.tasks.queue import ClaimedTask, TaskQueue
 from dataplane.tasks.registry import (
     UNCHANGED_REST_SECONDS,
@@ -122,17 +122,17 @@ class TaskWorker:
         """None where the queue does not answer."""
         try:
             return await self._queue.claim(kind.name, limit, kind.lease_seconds, kind.settle_seconds, kind.total)
-        except Exception:
-            logger.exception("Cannot claim tasks", extra={"kind": kind.name})
+        except Exception as error:
+            say_failure(logger, "Cannot claim tasks", error, kind=kind.name)
             return None
 
     async def _attempt(self, kind: TaskKind, task: ClaimedTask, hold: Hold) -> None:
         began = self._clock.monotonic()
         try:
             outcome = await self._run(kind, task, hold)
-        except Exception:
+        except Exception as error:
             # The task comes back when its lease is over.
-            logger.exception("Cannot record a task's result", extra={"kind": kind.name, "task": task.id})
+            say_failure(logger, "Cannot record a task's result", error, kind=kind.name, task=task.id)
             return
         metrics.TASK_RUNS.labels(kind.name, outcome).inc()
         metrics.TASK_SECONDS.labels(kind.name).observe(self._clock.monotonic() - began)
@@ -234,8 +234,8 @@ class TaskWorker:
             began, changed, is_empty = self._clock.monotonic(), self._changes.count, False
             try:
                 counts = {(each.kind, each.state): each for each in await self._queue.counts()}
-            except Exception:
-                logger.exception("Cannot count the tasks")
+            except Exception as error:
+                say_failure(logger, "Cannot count the tasks", error)
             else:
                 # What is no longer there is 0, not what it was.
                 for kind, state in seen | counts.keys():

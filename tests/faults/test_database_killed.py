@@ -119,6 +119,7 @@ def test_while_the_database_is_away_clients_are_told_to_come_again(node: Node, a
     wait_served(app)
     assert app.raw("GET", f"/{BUCKET}/new").status == 404
     assert max(took.values()) < ANSWER_SECONDS
+    assert [line for line in node.log_lines() if "exception" in line] == [], "tracebacks are for mistakes of ours"
 
 
 @pytest.mark.parametrize("body", [SMALL, SHARDED], ids=["inline", "sharded"])

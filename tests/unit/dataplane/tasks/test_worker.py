@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager
 import pytest
 from prometheus_client import REGISTRY
 
+from dataplane.errors import MetadataUnavailable
 from dataplane.tasks import periodic
 from dataplane.tasks import worker as worker_module
 from dataplane.tasks.periodic import run_periodically
@@ -311,6 +312,27 @@ async def test_an_unreachable_queue_is_asked_again(monkeypatch: pytest.MonkeyPat
         await until(lambda: asked > 3)
         queue.failure = None
         await until(lambda: not queue.tasks)
+
+
+@pytest.mark.parametrize(
+    ("failure", "has_traceback"),
+    [
+        (MetadataUnavailable("gone"), False),
+        (ExceptionGroup("of a job's parts", [MetadataUnavailable("gone")]), False),
+        (ExceptionGroup("of a job's parts", [MetadataUnavailable("gone"), KeyError("ours")]), True),
+        (KeyError("ours"), True),
+    ],
+)
+async def test_a_database_that_is_away_is_worth_no_traceback(
+    failure: Exception, has_traceback: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def run(_payload: Payload) -> None: ...
+
+    queue = MemoryTaskQueue()
+    queue.failure = failure
+    async with working(queue, TaskKind("Kind", run)):
+        await until(lambda: "Cannot claim tasks" in caplog.text)
+    assert ("Traceback" in caplog.text) == has_traceback
 
 
 async def test_the_queue_is_measured(monkeypatch: pytest.MonkeyPatch) -> None:
