@@ -1,6 +1,6 @@
 """What a request costs a node by the native API and by S3: CPU time of all its processes, in turns, and the rates.
 
-    python -m tests.performance.native_speed [--requests 1500] [--rounds 4] [--sizes 1k,1m] [--grpcio | --empty]
+    python -m tests.performance.native_speed [--requests 1000] [--rounds 12] [--sizes 1k,1m] [--grpcio | --empty]
 
 Both are asked by the same client, which costs little, over 8 connections. Each goes first in every second round: who
 reads first what was just written pays for what PostgreSQL puts off. With `--grpcio` the native API is asked by
@@ -18,7 +18,7 @@ import time
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
-from statistics import median
+from statistics import median, quantiles
 from typing import NamedTuple, Protocol
 
 import grpc.aio
@@ -47,7 +47,7 @@ from tests.support.node_process import RunningNode, running_node
 MIB = 1 << 20
 SIZES = (1 << 10, 64 << 10, MIB, 16 * MIB)
 CLIENTS = 8
-MOST_BYTES = 1 << 30
+MOST_BYTES = 256 << 20
 """Of one operation in one round."""
 DATA = PutObjectRequest.DATA_FIELD_NUMBER
 OPTIONS = [("grpc.max_receive_message_length", 4 * MIB), ("grpc.use_local_subchannel_pool", 1)]
@@ -155,7 +155,8 @@ def taken(target: Target, run: Run, count: int) -> Taken:
 
 
 def compare(target: Target, native: Client, s3: Client, sizes: Sequence[int], *, requests: int, rounds: int) -> None:
-    print("| CPU ms/request | native | S3 | native / S3 | rate, native / S3 |\n|---|--:|--:|--:|--:|", flush=True)
+    print("| CPU ms/request | native | S3 | native / S3 | rate, native / S3 | middle half of the rounds |")
+    print("|---|--:|--:|--:|--:|--:|", flush=True)
     for size in sizes:
         count = min(requests, MOST_BYTES // size)
         for method in ("PUT", "GET"):
@@ -167,18 +168,21 @@ def compare(target: Target, native: Client, s3: Client, sizes: Sequence[int], *,
                 pairs.append((first, second) if order[0] is native else (second, first))
             cost = [show_number(median(pair[which].cpu_ms for pair in pairs)) for which in (0, 1)]
             ratio = median(ours.cpu_ms / theirs.cpu_ms for ours, theirs in pairs)
-            rate = median(theirs.ms / ours.ms for ours, theirs in pairs)
-            print(f"| {method} {show_size(size)} | {' | '.join(cost)} | {ratio:.2f} | {rate:.2f} |", flush=True)
+            low, rate, high = quantiles([theirs.ms / ours.ms for ours, theirs in pairs], method="inclusive")
+            ratios = f"{ratio:.2f} | {rate:.2f} | {low:.2f} to {high:.2f}"
+            print(f"| {method} {show_size(size)} | {' | '.join(cost)} | {ratios} |", flush=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--requests", type=int, default=1500)
-    parser.add_argument("--rounds", type=int, default=4)
+    parser.add_argument("--requests", type=int, default=1000)
+    parser.add_argument("--rounds", type=int, default=12)
     parser.add_argument("--sizes", type=lambda text: [parse_size(each) for each in text.split(",")], default=SIZES)
     parser.add_argument("--grpcio", action="store_true")
     parser.add_argument("--empty", action="store_true")
     options = parser.parse_args()
+    if options.rounds < 2:
+        parser.error(f"--rounds is {options.rounds}: each goes first once, so give 2 or more")
     if options.empty:
         for size in options.sizes:
             with empty_server(size) as empty:
