@@ -446,8 +446,8 @@ class Options(DataOptions):
         kinds.PATH,
         "",
         "In place of a server: a folder with a model's tokenizer.json and model.onnx or onnx/model.onnx, which the "
-        "node runs itself. Needs the extra `embeddings`; the steward and each worker that uses it load the model. Set "
-        "it on every node.",
+        "node runs itself. Needs the extra `embeddings`; the steward and each worker that uses it load the model, some "
+        "185 MiB for all-MiniLM-L6-v2. Set it on every node.",
     )
     embeddings_model: str = _option(
         "EMBEDDINGS_MODEL",

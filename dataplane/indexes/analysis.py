@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Iterable, Iterator
+from functools import cache
 from typing import Final, NamedTuple
 
 MAX_WORD: Final = 64
@@ -39,7 +40,9 @@ _PLAIN: Final = re.compile(f"([0-9a-z]{{1,{MAX_WORD}}})[0-9a-z]*")
 
 _SHORT: Final = 2 * MAX_POSITIONS
 """Characters, of which every other one can begin a word."""
-_NUMBERS: Final = tuple(map(str, range(1, MAX_POSITIONS + 1)))
+_FOLDED_OR_BLANK: Final = bytes(
+    ord(each.lower() if each.isascii() and each.isalnum() else " ") for each in map(chr, range(256))
+)
 
 
 class Word(NamedTuple):
@@ -74,9 +77,9 @@ def words(text: str) -> Iterator[Word]:
 
 def vector(text: str, labels: Iterable[str]) -> str:
     """`text` as PostgreSQL's tsvector. `labels` say where the document is; no word of a text is like them."""
+    if text.isascii() and len(text) <= _SHORT:
+        return " ".join([*map(quoted, labels), _short_vector(text)]).rstrip()
     folded = fold(text)
-    if folded.isascii() and len(folded) <= _SHORT:
-        return " ".join([*map(quoted, labels), *_short_vector(folded)])
     places: dict[str, list[str]] = {}
     size = 0
     for word, position in _placed(folded):
@@ -93,12 +96,16 @@ def vector(text: str, labels: Iterable[str]) -> str:
     return " ".join([*map(quoted, labels), *lines])
 
 
-def _short_vector(text: str) -> list[str]:
-    """A third of the time: no word of so short a text can come to the bounds."""
-    places: dict[str, str] = {}
-    for position, word in zip(_NUMBERS, _PLAIN.findall(text), strict=False):
-        places[word] = f"{places[word]},{position}" if word in places else position
-    return [f"'{word}':{found}" for word, found in places.items()]
+def _short_vector(text: str) -> str:
+    """A tenth of the time: no word of so short a text has too many positions, and PostgreSQL unites those of one."""
+    found = text.encode().translate(_FOLDED_OR_BLANK).split()
+    return (_numbered(len(found)) % tuple(found)).decode()
+
+
+@cache
+def _numbered(count: int) -> bytes:
+    """A format for so many words, which cuts each to its length."""
+    return " ".join(f"'%.{MAX_WORD}s':{position}" for position in range(1, count + 1)).encode()
 
 
 def _placed(text: str) -> Iterator[tuple[str, int]]:

@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterator
 from functools import lru_cache
 from html import unescape
+from itertools import chain
 from typing import Any, Final
 
 MAX_BYTES: Final = 1 << 20
@@ -64,7 +65,7 @@ def text_of(data: bytes, kind: str, content_type: str, *, whole: bool) -> str:
 def _read(text: str, kind: str) -> str:
     if _JSON.fullmatch(kind):
         try:
-            return "\n".join(_strings(json.loads(text)))
+            return "\n".join(_strings([json.loads(text)], []))
         except (ValueError, RecursionError):
             return text  # one that is cut or broken has words all the same
     if _MARKUP.fullmatch(kind):
@@ -88,17 +89,14 @@ def _decoded(data: bytes, content_type: str, *, whole: bool) -> str:
     return text
 
 
-def _strings(document: Any) -> list[str]:
-    found = []
-    waiting = [document]
-    while waiting:
-        each = waiting.pop()
+def _strings(document: Any, found: list[str]) -> list[str]:
+    """Adds names and values to `found`."""
+    values = chain.from_iterable(document.items()) if isinstance(document, dict) else document
+    for each in values:
         if isinstance(each, str):
             found.append(each)
-        elif isinstance(each, dict):
-            waiting += [text for name, value in reversed(each.items()) for text in (value, name)]
-        elif isinstance(each, list):
-            waiting += reversed(each)
+        elif isinstance(each, dict | list):
+            _strings(each, found)
         elif each is not None and not isinstance(each, bool):
             found.append(str(each))
     return found

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from typing import Final, Protocol
 
 from dataplane.contracts import ObjectVersion
@@ -19,6 +19,10 @@ KEPT_CHARACTERS: Final = 64 * 1024
 """Of a text, for snippets."""
 MAX_FILE_BYTES: Final = 64 << 20
 AT_ONCE: Final = 2
+SMALL_BYTES: Final = 4 * 1024
+"""Of objects that are read on the event loop, and so many between two turns of others: about a millisecond."""
+_LEAST_BYTES: Final = 512
+"""However small an object is, it takes as long as so many."""
 _NOT_CONFIGURED: Final = (
     "not configured: to read it needs the packages of requirements/extract.txt (pip install 'anvil-store[extract]')"
 )
@@ -42,13 +46,16 @@ class DocumentTexts:
         self._objects = objects
         self._files = files
         self._places = asyncio.Semaphore(AT_ONCE)
+        self._turn = asyncio.Lock()
 
     async def each(self, versions: Sequence[ObjectVersion]) -> list[Document | None]:
         """In their order; None is no document."""
-        # One thread for all that lie in their rows: on a busy machine each change of threads takes milliseconds.
-        inline = [place for place, version in enumerate(versions) if version.inline is not None]
-        read = await asyncio.to_thread(lambda: [self._of_inline(versions[place]) for place in inline])
-        found = {place: each for place, each in zip(inline, read, strict=True) if not isinstance(each, FileKind)}
+        inline = {place: version for place, version in enumerate(versions) if version.inline is not None}
+        read = await self._of_small({place: each for place, each in inline.items() if each.size <= SMALL_BYTES})
+        if larger := [place for place in inline if place not in read]:
+            # One thread for all of them: on a busy machine each change of threads takes milliseconds.
+            read |= await asyncio.to_thread(lambda: {place: self._of_inline(inline[place]) for place in larger})
+        found = {place: each for place, each in read.items() if not isinstance(each, FileKind)}
         async with asyncio.TaskGroup() as group:
             others = {
                 place: group.create_task(self._in_turn(version))
@@ -56,6 +63,20 @@ class DocumentTexts:
                 if place not in found
             }
         return [others[place].result() if place in others else found[place] for place in range(len(versions))]
+
+    async def _of_small(self, versions: Mapping[int, ObjectVersion]) -> dict[int, Document | FileKind | None]:
+        """Beside a thread the loop would wait 5 ms for the interpreter at each answer of the database, which then has
+        nothing to do. One caller at a time, so that the database takes in the documents of the one before."""
+        read = {}
+        size = 0
+        async with self._turn:
+            for place, version in versions.items():
+                read[place] = self._of_inline(version)
+                size += max(version.size, _LEAST_BYTES)
+                if size >= SMALL_BYTES:
+                    size = 0
+                    await asyncio.sleep(0)
+        return read
 
     def _of_inline(self, version: ObjectVersion) -> Document | FileKind | None:
         """A kind: a process of its own has to read it."""

@@ -31,7 +31,6 @@ from dataplane.metadata.listings.key_ranges import KeyRange
 from dataplane.metadata.listings.object_search import RowSearch, Stretch
 from dataplane.metadata.tasks.lease_guard import write_under
 from dataplane.metadata.tasks.task_enqueue import enqueue
-from dataplane.metadata.versions.inline_bodies import with_inline_bodies
 from dataplane.metadata.versions.lookup import Lookup, current_batch
 from dataplane.objects.store import ObjectStore
 from dataplane.search.word_store import DatabaseWords, WordStore
@@ -43,13 +42,13 @@ AT_ONCE: Final = 256
 """Documents in one transaction: each costs a commit and a dozen statements, however many there are."""
 BYTES_AT_ONCE: Final = 8 << 20
 """Of their contents, unless a single one has more."""
-WALKED_AT_ONCE: Final = 4 * AT_ONCE
+WALKED_AT_ONCE: Final = 8 * AT_ONCE
 """Objects of a new index between two notes of the place."""
 WRITERS: Final = 2
 """Transactions of a walk side by side: while the database takes in some documents, others are read."""
 FIRST_KEY: Final = "\x01"
 """No key is less. From when an index has reached it on, it follows the changes of its bucket."""
-WALK_PAGES: Final = 16
+WALK_PAGES: Final = 8
 """Of a new index, before the journal has its turn again."""
 REMAINS_AT_ONCE: Final = 5_000
 
@@ -132,6 +131,7 @@ class IndexDocuments:
     async def _walk(self, lease: HeldLease, index: TextIndex) -> None:
         """Some pages of a generation that is being built. What changes meanwhile comes by the journal."""
         search = RowSearch(self._pool, index.bucket_id, EVERYTHING, suffix=index.definition.suffix)
+        next_of = partial(search.stretch, limit=WALKED_AT_ONCE, content_bytes=BYTES_AT_ONCE)
         keys = KeyRange.below(index.definition.prefix).rest(index.reached)
         if not index.reached:
             await self._words.start(index)
@@ -142,11 +142,11 @@ class IndexDocuments:
             if keys is None:
                 await self._words.complete()
                 return await self._indexes.complete(lease, index)
-            stretch = ahead or await search.stretch(keys, limit=WALKED_AT_ONCE)
+            stretch = ahead or await next_of(keys)
             reached = keys.stop if stretch.next_start is None else stretch.next_start
             keys = keys.rest(reached)
             # Not for the next walk: before it, the journal may remove some of them.
-            look = partial(search.stretch, keys, limit=WALKED_AT_ONCE) if keys is not None and left else None
+            look = partial(next_of, keys) if keys is not None and left else None
             ahead = await self._add(lease, index, stretch.found, look)
             reach = partial(self._indexes.reach, index=index, key=reached)
             await write_under(self._pool, lease, reach, what="a text index")
@@ -180,9 +180,9 @@ class IndexDocuments:
         """Adds documents to the new generation, some at a time."""
         assert index.building is not None, "only what is being built is walked"
         for versions in waiting:
-            small = await with_inline_bodies(self._pool, versions)
-            others = {version.key for version in versions}.difference(version.key for version in small)
-            found = await current_batch(self._pool, [Lookup(index.bucket_id, key) for key in others]) if others else ()
+            small = [version for version in versions if version.inline is not None]
+            others = [Lookup(index.bucket_id, version.key) for version in versions if version.inline is None]
+            found = await current_batch(self._pool, others) if others else ()
             there = [*small, *(version for version in found if version is not None and not version.delete_marker)]
             documents = [document for document in await self._read(there) if document is not None]
             kept = await self._words.write(index, index.building, documents, (), at_once=False)

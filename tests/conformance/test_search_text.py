@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import random
+from collections import Counter
 from typing import Any
 
 from tests.support.s3_node import S3Node
@@ -66,6 +68,30 @@ def test_random_objects_and_grants(s3_node: S3Node, s3: Any, bucket: str) -> Non
         assert {hit["key"] for hit in once} == expected
         assert hits(app, bucket, " ".join(wanted), limit=1) == once
         assert all(any(word in hit["snippet"] for word in wanted) for hit in once)
+
+
+def test_random_grants_and_relationships(s3_node: S3Node, s3: Any, bucket: str) -> None:
+    """Hits, pages and counts are those of the objects that GET gives."""
+    chance = random.Random(bucket)
+    folders = ("a", "a/b", "c", "c/d", "e", "f")
+    teams = {f"{folder}/{number}.txt": chance.choice(("blue", "red")) for folder in folders for number in range(2)}
+    for key, team in teams.items():
+        s3.put_object(Bucket=bucket, Key=key, Body=f"invoice {key}".encode(), Metadata={"team": team})
+    make_index(s3_node.main, bucket)
+    grants = [("object:read", f"{bucket}/{key}") for key in chance.sample(sorted(teams), 2)]
+    app = s3_node.add_app("default", ("bucket:list", bucket), *grants)
+    name = next(row["app"] for row in s3_node.manage("credentials_list") if row["client_id"] == app.access_key)
+    s3_node.manage("buckets_set_relations", "--bucket", bucket, "--allow", "true")
+    for folder in chance.sample(folders, 2):
+        s3_node.manage("relation_add", "--tenant-name", "default", f"folder:{bucket}/{folder}#reader@user:{name}")
+    readable = {key for key in teams if app.raw("GET", f"/{bucket}/{key}").status == 200}
+    assert len(grants) < len(readable) < len(teams)
+    found = hits(app, bucket, "invoice", limit=1)
+    assert {hit["key"]: hit["snippet"] for hit in found} == {key: f"invoice {key}" for key in readable}
+    asked = {"text": "invoice", "facets": ["x-amz-meta-team"], "limit": len(readable) - 1}
+    page = json.loads(app.raw("POST", f"/{bucket}", "search", body=json.dumps(asked).encode()).body)
+    assert len(page["hits"]) == len(readable) - 1
+    assert page["facets"]["values"]["x-amz-meta-team"] == Counter(teams[key] for key in readable)
 
 
 def test_who_may_read_a_folder_finds_what_is_in_it(s3_node: S3Node, s3: Any, bucket: str) -> None:

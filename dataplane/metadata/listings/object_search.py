@@ -31,6 +31,11 @@ assert VERSION_FIELDS[-3:] == ("encryption_key_id", "wrapped_key", "body")
 SELECTED: Final = columns(ObjectVersionRow, "key", *_FIELDS)
 """Of a current object all but its content."""
 _NO_CONTENT: Final = (None,) * (3 + len(BLOB_FIELDS))
+_NO_BLOB: Final = (None,) * len(BLOB_FIELDS)
+_CONTENT: Final = """
+    , encryption_key_id, wrapped_key,
+    CASE WHEN sum(octet_length(body)) OVER (ROWS UNBOUNDED PRECEDING) <= %(content_bytes)s::bigint THEN body END
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +43,7 @@ class Stretch:
     """What one look at a range of keys came to."""
 
     found: tuple[ObjectVersion, ...]
-    """In the order of their keys; without content."""
+    """In the order of their keys; without content, unless it was asked for."""
     compared: int
     next_start: str | None
     """What the next look starts with; None: there are no more."""
@@ -59,11 +64,18 @@ class RowSearch:
             self._parameters["suffix"] = suffix
         self._condition = condition
 
-    async def stretch(self, keys: KeyRange, *, limit: int, most: int = COMPARED_AT_ONCE) -> Stretch:
-        """The first `limit` objects among the next `most`."""
+    async def stretch(
+        self, keys: KeyRange, *, limit: int, most: int = COMPARED_AT_ONCE, content_bytes: int = 0
+    ) -> Stretch:
+        """The first `limit` objects among the next `most`. Up to `content_bytes` in all, those whose contents lie in
+        their rows come with them."""
         parameters = {**self._parameters, "start": keys.start, "stop": keys.stop, "most": most, "limit": limit}
-        rows = await self._reads.read(search_statement(self._condition), parameters, timed_as=DATABASE_LIST)
-        found = tuple(self._version(row[2:]) for row in rows if row[1])
+        if content_bytes:
+            parameters["content_bytes"] = content_bytes
+        query = search_statement(self._condition, with_content=bool(content_bytes))
+        rows = await self._reads.read(query, parameters, timed_as=DATABASE_LIST)
+        rest = _NO_BLOB if content_bytes else _NO_CONTENT
+        found = tuple(read_version(self._bucket_id, row[2], (*row[3:], *rest)) for row in rows if row[1])
         if not rows:
             return Stretch((), 0, None)
         place, _, key, *_ = rows[-1]
@@ -98,13 +110,13 @@ def among_statement(condition: str) -> Statement:
     )
 
 
-def search_statement(condition: str) -> Statement:
+def search_statement(condition: str, *, with_content: bool = False) -> Statement:
     """The last row that is compared is among the answers, whether it fits or not: the next look begins there. Rows are
     read whole only where they are answers, which saves a quarter of the time."""
     return statement(
         f"""
-        SELECT place, fits, found.* FROM (
-            SELECT row_number() OVER () AS place, lead(id) OVER () IS NULL AS is_last, id, fits FROM (
+        SELECT place, fits, {SELECTED} {_CONTENT if with_content else ""} FROM (
+            SELECT row_number() OVER () AS place, lead(id) OVER () IS NULL AS is_last, id AS row_id, fits FROM (
                 SELECT id, {condition} AS fits FROM {OBJECT_VERSION}
                 WHERE bucket_id = %(bucket_id)s::bigint AND is_current AND NOT delete_marker
                     AND key >= %(start)s::text AND key < %(stop)s::text
@@ -112,7 +124,7 @@ def search_statement(condition: str) -> Statement:
                 LIMIT %(most)s::bigint
             ) compared
         ) numbered
-        JOIN LATERAL (SELECT {SELECTED} FROM {OBJECT_VERSION} o WHERE o.id = numbered.id LIMIT 1) found ON true
+        JOIN LATERAL (SELECT * FROM {OBJECT_VERSION} o WHERE o.id = numbered.row_id LIMIT 1) found ON true
         WHERE fits OR is_last
         LIMIT %(limit)s::bigint
         """

@@ -11,11 +11,14 @@ from dataplane.access.policy.scope import KeyScope
 from dataplane.contracts import BucketRecord, DeleteItem, ObjectAttributes, ObjectVersion
 from dataplane.errors import IndexNotReady, ObjectDamaged
 from dataplane.indexes.definition import FieldKind, IndexDefinition
+from dataplane.indexes.filters import EVERYTHING
 from dataplane.jobs import index_documents
+from dataplane.jobs.document_texts import SMALL_BYTES
 from dataplane.jobs.index_documents import IndexDocuments
 from dataplane.metadata.indexes.document_search import BOUNDS, Bounds
 from dataplane.metadata.indexes.retry_rows import TRIES
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
+from dataplane.metadata.listings.object_search import RowSearch
 from dataplane.metadata.store import MetadataStore
 from dataplane.search import fence
 from dataplane.search import searches as searches_module
@@ -113,6 +116,22 @@ async def test_a_build_goes_on_where_a_killed_one_was(
     assert await found(store, bucket, "txt") == [*keys[:10], *keys[11:]]
     there = rows(regional_url, "SELECT count(*) FROM index_document WHERE key LIKE '%%.txt' AND key = %s", [keys[10]])
     assert there == [(0,)]
+
+
+async def test_a_build_reads_what_does_not_fit_in_memory_at_once(
+    store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(index_documents, "BYTES_AT_ONCE", 2 * SMALL_BYTES)
+    bucket = make_bucket(regional_url)
+    sizes = {"0.txt": 10, "1.txt": SMALL_BYTES + 1, "2.txt": SMALL_BYTES, "3.txt": 10}
+    for key, size in sizes.items():
+        await store.put(bucket, make_inline(bucket, key, bytes(size)))
+    search = RowSearch(store.pool, bucket.id, EVERYTHING)
+    stretch = await search.stretch(ALL_KEYS[0], limit=10, content_bytes=2 * SMALL_BYTES)
+    assert [each.inline is not None for each in stretch.found] == [True, True, False, False]
+    await Searches(store.pool, "s").indexes.put(bucket, IndexDefinition())
+    await build(store, regional_url, Objects())
+    assert await found(store, bucket, "txt") == [*sizes]
 
 
 async def indexed(store: MetadataStore, url: str, teams: dict[str, str], objects: Objects) -> BucketRecord:

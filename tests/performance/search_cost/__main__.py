@@ -42,7 +42,7 @@ def main() -> None:
             with running_node(directory) as node:
                 target = target_of(node, part, disposable=True)
                 if part == "objects":
-                    objects.measure(node, target, given.objects, given.questions)
+                    objects.measure(node, target, given.objects, given.questions, directory)
                 elif part == "texts":
                     texts.measure(node, target, given.texts, given.seeds, given.questions)
                 else:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from tests.performance.search_cost.questions import batches
@@ -13,8 +15,8 @@ from tests.support.s3_node import App
 
 AT_ONCE: Final = 5_000
 """Objects of an archive."""
-TOGETHER: Final = 4
-"""Archives."""
+TOGETHER: Final = 6
+"""Archives: of so many connections each of two workers nearly always has one."""
 _BLOCK: Final = 512
 
 
@@ -24,23 +26,51 @@ class Small(NamedTuple):
     metadata: Mapping[str, str]
 
 
+class Archive(NamedTuple):
+    data: bytes
+    objects: int
+
+
 def store(node: RunningNode, bucket: str, objects: Iterable[Small]) -> int:
     """How many there were."""
+    return send_all(node, bucket, packed(objects))
+
+
+def packed(objects: Iterable[Small]) -> Iterator[Archive]:
+    for some in batches(objects, AT_ONCE):
+        yield Archive(b"".join(map(_entry, some)) + bytes(2 * _BLOCK), len(some))
+
+
+def packed_before(objects: Iterable[Small], directory: Path) -> Iterator[Archive]:
+    """All are on the disk when it returns: to make a corpus up is no part of loading it."""
+    counts = {}
+    for number, archive in enumerate(packed(objects)):
+        path = directory / f"{number}.tar"
+        with path.open("wb") as file:
+            file.write(archive.data)
+            file.flush()
+            os.fsync(file.fileno())
+        counts[path] = archive.objects
+    return (Archive(path.read_bytes(), count) for path, count in counts.items())
+
+
+def send_all(node: RunningNode, bucket: str, archives: Iterable[Archive]) -> int:
+    """How many objects they had."""
     app = App(node.url, node.region, node.access_key, node.secret_key, timeout_seconds=3600)
 
-    def send(some: list[Small]) -> int:
-        archive = b"".join(map(_entry, some)) + bytes(2 * _BLOCK)
-        reply = app.raw("PUT", f"/{bucket}/in.tar", headers={"X-Amz-Meta-Snowball-Auto-Extract": "true"}, body=archive)
+    def send(archive: Archive) -> int:
+        headers = {"X-Amz-Meta-Snowball-Auto-Extract": "true"}
+        reply = app.raw("PUT", f"/{bucket}/in.tar", headers=headers, body=archive.data)
         assert reply.status == 200, reply.body
-        return len(some)
+        return archive.objects
 
     count = 0
     with ThreadPoolExecutor(TOGETHER) as pool:
         sent: deque[Future[int]] = deque()
-        for some in batches(objects, AT_ONCE):
+        for archive in archives:
             if len(sent) == TOGETHER:
                 count += sent.popleft().result()
-            sent.append(pool.submit(send, some))
+            sent.append(pool.submit(send, archive))
         return count + sum(each.result() for each in sent)
 
 

@@ -8,11 +8,12 @@ import json
 import random
 from collections.abc import Iterator
 from dataclasses import replace
+from pathlib import Path
 from typing import Any, Final
 
 from tests.performance.bench.target import Target
 from tests.performance.limits.memory import NodeMemory
-from tests.performance.search_cost.archives import Small, store
+from tests.performance.search_cost.archives import Small, packed_before, send_all
 from tests.performance.search_cost.questions import HEADING, ask, load_average, search, step
 from tests.performance.search_cost.texts import make_index
 from tests.support.node_process import RunningNode
@@ -45,11 +46,12 @@ def objects(count: int) -> Iterator[Small]:
         yield Small(f"{number % 1_000:03}/{number:07}.json", json.dumps(fields).encode(), fields)
 
 
-def measure(node: RunningNode, target: Target, count: int, questions: int) -> None:
+def measure(node: RunningNode, target: Target, count: int, questions: int, directory: Path) -> None:
+    archives = packed_before(objects(count), directory)
     replace(target, bucket=BUCKET).make_bucket()
     memory = NodeMemory(node.pid)
     memory.reset()
-    step(target, f"{count:,} objects are stored", count, lambda: store(node, BUCKET, objects(count)))
+    step(target, f"{count:,} objects are stored", count, lambda: send_all(node, BUCKET, archives))
     step(target, "and indexed", count, lambda: make_index(target, BUCKET, fields=FIELDS))
     print(f"largest processes: {', '.join(f'{name} {mib:.0f} MiB' for name, mib in memory.peaks_mib().items())}")
     print(f"{target.cost(memory=True).pss_mib:.0f} MiB in all\n\n{count:,} objects, {load_average()}\n\n{HEADING}")

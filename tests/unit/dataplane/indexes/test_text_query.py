@@ -26,10 +26,10 @@ def test_words(text: str, expected: str) -> None:
 
 
 def test_a_vector_has_its_bounds() -> None:
-    assert vector("b a b", ["§1/it's"]) == "'§1/it''s' 'b':1,3 'a':2"
+    assert vector("b a b", ["§1/it's"]) == "'§1/it''s' 'b':1 'a':2 'b':3"
     assert len(vector(" ".join(map(str, range(400_000))), ())) < 1_500_000
     assert vector("a " * 1000, ()).count(",") == 254
-    assert vector("a " * 255, ()).count(",") == 254
+    assert vector("a " * 255, ()).count(":") == 255
     assert vector(f"b {'z' * 99}", ()) == f"'b':1 '{'z' * 64}':2"
 
 
