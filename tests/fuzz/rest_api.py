@@ -3,15 +3,21 @@
 Every reply must be one that the document has for the operation, none an error of the server's, and nothing may be seen
 without a token. Not asked: that all is accepted which fits a schema, since names must exist and be free; and that all
 else is refused, since numbers are taken as text too.
+
+It runs twice: with made-up addresses, which seldom name anything; then with addresses of things that exist.
 """
 
 from __future__ import annotations
 
 import argparse
+import json
+import re
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import httpx
 
@@ -27,6 +33,60 @@ CHECKS = (
 )
 OUR_OWN = "/token/|/set-password/"
 """Would end the session, or be slowed down as who guesses passwords is."""
+POLICY = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}]}
+TRUST = {
+    "Version": "2012-10-17",
+    "Statement": [{"Effect": "Allow", "Principal": {"AWS": "*"}, "Action": "sts:AssumeRole"}],
+}
+KEPT, DELETED = "kept", "deleted"
+ONE_THING = re.compile(r"/api/v1/([^{]+)/\{(\w+)\}")
+
+
+def fill(api: httpx.Client, name: str, nowhere: str) -> dict[str, dict[str, Any]]:
+    """One of everything that can be made, by its collection. Nothing is sent to the URL `nowhere`."""
+    made: dict[str, dict[str, Any]] = {}
+
+    def make(collection: str, **fields: Any) -> None:
+        reply = api.post(f"{collection}/", json=fields)
+        if reply.is_error:
+            raise SystemExit(f"POST {reply.url} with {fields}: {reply.text}")
+        made[collection] = reply.json()
+
+    own = {"tenant": KEPT, "name": name}
+    make("tenants", name=name)
+    make("regions", name=name)
+    make("users", username=name, password="correct-horse-battery", role="ReadOnlyViewer")
+    for collection in ("apps", "encryption-keys", "iam/groups"):
+        make(collection, **own)
+    made["apps"] = api.get(f"apps/{KEPT}/{name}/").json()
+    make("buckets", **own, region="us-east-1")
+    make("iam/users", tenant=KEPT, name=f"{name}-user")
+    make("iam/policies", **own, document=POLICY)
+    make("iam/roles", **own, trust_policy=TRUST)
+    make("webhooks", **own, url=nowhere)
+    make("remotes", **own, url=nowhere, access_key="key", secret_key="secret")
+    make("credentials", app=f"{KEPT}/{KEPT}-user")
+    made["credentials"]["access_key"] = made["credentials"]["client_id"]
+    for collection in ("grants", "policies"):
+        make(collection, app=f"{KEPT}/{KEPT}", action="*", resource=f"{name}*" if collection == "grants" else name)
+    return made
+
+
+def existing(api: httpx.Client, paths: dict[str, dict[str, Any]], nowhere: str) -> Iterator[str]:
+    """Lines of schemathesis's configuration. What is deleted is not what the other operations work on."""
+    made = {name: fill(api, name, nowhere) for name in (KEPT, DELETED)}
+    for path, operations in paths.items():
+        if (found := ONE_THING.match(path)) is None:
+            continue
+        collection, field = found.groups()
+        for method in operations:
+            row = made[DELETED if method == "delete" else KEPT].get(collection)
+            if row is None:  # of the node's own making
+                listed = api.get(f"{collection}/").raise_for_status().json()
+                row = next(iter(listed if isinstance(listed, list) else listed["results"]), None)
+            if row is not None:
+                yield f'[[operations]]\ninclude-name = "{method.upper()} {path}"'
+                yield f'parameters = {{ "path.{field}" = {json.dumps(row[field])} }}'
 
 
 def main() -> int:
@@ -34,6 +94,7 @@ def main() -> int:
     parser.add_argument("--program", type=Path, required=True, help="schemathesis's command `st`")
     parser.add_argument("--examples", type=int, default=20, help="for each operation")
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--only", choices=("made-up", "existing"), help="one of the two runs")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="anvil-rest-") as scratch, running_node(Path(scratch) / "node") as node:
         values = node.credentials
@@ -41,15 +102,23 @@ def main() -> int:
         who = {"username": values["ANVIL_ADMIN_USER"], "password": values["ANVIL_ADMIN_PASSWORD"]}
         token = httpx.post(f"{api}/token/", json=who, timeout=60).raise_for_status().json()["token"]
         signed_in = {"Authorization": f"Token {token}"}
-        document = (
-            Path(scratch) / "openapi.yaml"
-        )  # the first request loads the console, which takes a busy machine long
-        document.write_bytes(httpx.get(f"{api}/schema/", headers=signed_in, timeout=300).raise_for_status().content)
-        command = [str(given.program.resolve()), "run", str(document), "--url", api.removesuffix("/api/v1")]
-        command += ["--header", f"Authorization: Token {token}", "--request-timeout", "60"]
-        command += ["--phases", "examples,coverage,fuzzing", "--checks", ",".join(CHECKS)]
-        command += ["--exclude-path-regex", OUR_OWN, "--max-examples", str(given.examples), "--seed", str(given.seed)]
-        return subprocess.run(command, cwd=scratch, check=False).returncode
+        document, configuration = Path(scratch) / "openapi.json", Path(scratch) / "existing.toml"
+        run = ["run", str(document), "--url", api.removesuffix("/api/v1")]
+        run += ["--header", f"Authorization: Token {token}", "--request-timeout", "60"]
+        run += ["--phases", "examples,coverage,fuzzing", "--checks", ",".join(CHECKS)]
+        run += ["--exclude-path-regex", OUR_OWN, "--max-examples", str(given.examples), "--seed", str(given.seed)]
+        program, failed = str(given.program.resolve()), 0
+        # The first request loads the console, which takes a busy machine long.
+        with httpx.Client(base_url=api, headers=signed_in, timeout=300) as client:
+            schema = client.get("schema/", params={"format": "json"}).raise_for_status().json()
+            document.write_text(json.dumps(schema))
+            if given.only != "existing":
+                failed |= subprocess.run([program, *run], cwd=scratch, check=False).returncode
+            if given.only != "made-up":
+                configuration.write_text("\n".join(existing(client, schema["paths"], f"{node.url}/nowhere")))
+                command = [program, "--config-file", str(configuration), *run, "--include-path-regex", r"\{"]
+                failed |= subprocess.run(command, cwd=scratch, check=False).returncode
+        return failed
 
 
 if __name__ == "__main__":
