@@ -5,18 +5,21 @@
 on a node that it starts, and on each peer. Compares CPU and wall time of the client processes; the least of the rounds
 counts, since other work on the machine only adds. The clients are those of the interop tests (`make test` installs
 them). Asks no other host: every endpoint is on this machine.
+
+aws-cli needs two minutes for each store and round; `--rounds 1 --clients rclone` does without it.
 """
 
 from __future__ import annotations
 
 import argparse
+import filecmp
 import os
 import resource
-import shutil
 import subprocess
 import sys
 import tempfile
 import time
+import zlib
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, field
@@ -80,47 +83,63 @@ class Least:
 class Run:
     scratch: Path
     rounds: int
+    clients: tuple[Client, ...]
+    """Ours is the first."""
     large: Path
     small: Path
     results: dict[tuple[str, str, str], Least] = field(default_factory=dict)
 
     def measure(self, store: str, environment: Mapping[str, str]) -> None:
         bucket = "clients"
-        _shell(f"aws s3 mb s3://{bucket}", environment)
+        _shell(f"anvil mb s3://{bucket}", environment)
         for number in range(self.rounds):
-            for client in CLIENTS[number % len(CLIENTS) :] + CLIENTS[: number % len(CLIENTS)]:
+            if number:
+                _shell(f"anvil rm -q -r --force s3://{bucket}", environment)
+            first = number % len(self.clients)
+            for client in self.clients[first:] + self.clients[:first]:
                 for task, command, names in self._tasks(client, bucket):
                     wall, cpu = _shell(command.format(**names), environment)
                     self.results.setdefault((store, task, client.name), Least()).take(wall, cpu)
                     print(
                         f"{store} {task} {client.name}: {wall:.2f} s, {cpu:.2f} s of CPU", file=sys.stderr, flush=True
                     )
-            _shell(f"aws s3 rm --recursive --only-show-errors s3://{bucket}", environment)
 
     def _tasks(self, client: Client, bucket: str) -> Iterator[tuple[str, str, dict[str, object]]]:
         back = self.scratch / "back"
         names = {"bucket": bucket, "key": f"large-{client.name}"}
         yield "large file, up", client.upload, {**names, "source": self.large}
         yield "large file, down", client.download, {**names, "target": back}
-        if back.stat().st_size != self.large.stat().st_size:
+        if not filecmp.cmp(self.large, back, shallow=False):
             raise SystemExit(f"{client.name} brought back another file")
         back.unlink()
         names["key"] = f"small-{client.name}"
         yield "small files, up", client.upload_tree, {**names, "source": self.small}
         yield "small files, down", client.download_tree, {**names, "target": back}
-        if len(list(back.rglob("*.bin"))) != len(list(self.small.rglob("*.bin"))):
+        if _contents(back) != _contents(self.small):
             raise SystemExit(f"{client.name} brought back other files")
-        shutil.rmtree(back)
+        # Removed at the end: ext4 takes longer for new files where many were deleted just before.
+        back.rename(tempfile.mkdtemp(dir=self.scratch))
 
     def table(self) -> Iterator[str]:
-        others = [client.name for client in CLIENTS[1:]]
-        yield "| | anvil | " + " | ".join(f"{name} / anvil: time, CPU" for name in others) + " |"
-        yield "|---|--:|" + "--:|" * len(others)
+        """Seconds, in brackets those of the client's CPU time."""
+        yield "| | " + " | ".join(client.name for client in self.clients) + " |"
+        yield "|---|" + "--:|" * len(self.clients)
         for store, task in dict.fromkeys((store, task) for store, task, _ in self.results):
-            own = self.results[store, task, CLIENTS[0].name]
-            found = [self.results[store, task, name] for name in others]
-            ratios = (f"{each.wall / own.wall:.2f}, {each.cpu / own.cpu:.2f}" for each in found)
-            yield f"| {task}, {store} | {own.wall:.1f} s | " + " | ".join(ratios) + " |"
+            found = (self.results[store, task, client.name] for client in self.clients)
+            yield f"| {task}, {store} | " + " | ".join(f"{each.wall:.1f} ({each.cpu:.1f})" for each in found) + " |"
+
+
+def _contents(folder: Path) -> dict[Path, int]:
+    return {path.relative_to(folder): zlib.crc32(path.read_bytes()) for path in folder.rglob("*.bin")}
+
+
+def _clients(text: str) -> tuple[Client, ...]:
+    """An argparse type."""
+    known = [client.name for client in CLIENTS]
+    asked = {known[0], *text.split(",")}
+    if unknown := asked.difference(known):
+        raise argparse.ArgumentTypeError(f"{min(unknown)!r} is no client: choose from {', '.join(known)}")
+    return tuple(client for client in CLIENTS if client.name in asked)
 
 
 def _shell(command: str, environment: Mapping[str, str]) -> tuple[float, float]:
@@ -169,14 +188,19 @@ def main() -> None:
     parser.add_argument("--size-mib", type=int, default=1024, help="of the large file")
     parser.add_argument("--files", type=int, default=10_000, help="small ones, of up to 16 KiB")
     parser.add_argument("--scratch", type=Path, help="a folder on the disk to measure on; default: /tmp")
+    parser.add_argument("--clients", type=_clients, default=CLIENTS, help="beside anvil; default: aws-cli,rclone")
+    parser.add_argument("--only-peers", action="store_true", help="start no node")
     given = parser.parse_args()
+    if given.only_peers and not given.peers:
+        parser.error("--only-peers leaves nothing to measure: add --peers")
     with ExitStack() as stack:
         scratch = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=given.scratch, prefix="client-speed-")))
         home = scratch / "home"
         home.mkdir()
-        run = Run(scratch, given.rounds, *_material(scratch, given.size_mib, given.files))
-        with running_node(scratch / "node", workers=2) as node:
-            run.measure("Anvil", _environment(home, node.url, node.access_key, node.secret_key))
+        run = Run(scratch, given.rounds, given.clients, *_material(scratch, given.size_mib, given.files))
+        if not given.only_peers:
+            with running_node(scratch / "node", workers=2) as node:
+                run.measure("Anvil", _environment(home, node.url, node.access_key, node.secret_key))
         for peer, program in given.peers.items():
             with running_peer(peer, program, scratch / peer.name) as target:
                 run.measure(peer.name, _environment(home, f"http://{target.host}", ACCESS_KEY, SECRET_KEY))
