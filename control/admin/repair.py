@@ -25,7 +25,7 @@ from control.services.repair.repair_status import counted
 from dataplane.errors import DomainError
 
 NAME = "control_repair"
-_SINGLE_STORE = "There is only one store: a failed drive loses data."
+_SINGLE_STORE = "With only one store, a failed drive loses data."
 _MORE_STORES = "Add drives to STORAGE_PATH, or nodes."
 
 

@@ -93,7 +93,7 @@ def test_a_single_store_is_not_shown_as_safe(client: Client, url: str, second_st
     for page, said in ((reverse("admin:index"), "redundancy"), (url, "headline")):
         response = client.get(page)
         assert response.context[said]["kind"] == "warning"
-        assert "only one store: a failed drive loses data" in response.content.decode()
+        assert "only one store, a failed drive loses data" in response.content.decode()
 
 
 def test_buttons_are_for_super_admins(client: Client, viewer_client: Client, url: str) -> None:
