@@ -6,7 +6,11 @@ Runs in a process of its own, so a crash, a memory leak or an endless loop of a 
 from __future__ import annotations
 
 import io
+import os
+import tempfile
 from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
 from typing import Any, Final
 
 import kreuzberg
@@ -24,8 +28,19 @@ _CONFIGURATION: Final = kreuzberg.ExtractionConfig(use_cache=False, enable_quali
 Image.MAX_IMAGE_PIXELS = None  # none is unpacked
 
 
+def load_for(kind: FileKind) -> None:
+    """While the process may still write files. For its first PDF kreuzberg unpacks PDFium into the temporary folder, or
+    loads whatever another user has put there: so it gets a folder of its own, for a moment."""
+    if kind is FileKind.PDF:
+        with suppress(OSError, NoText), tempfile.TemporaryDirectory(prefix="anvil-pdfium-") as folder:
+            os.environ["TMPDIR"] = folder
+            _text_of_document(b"%PDF-1.4\n", "application/pdf")
+
+
 def text_of_file(data: bytes, kind: FileKind) -> str:
-    """Raises `NoText`."""
+    """After `load_for`. Raises `NoText`."""
+    if kind is FileKind.PDF and b"/anvil-pdfium-" not in Path("/proc/self/maps").read_bytes():
+        raise NoText("not configured: to read PDF the node needs a /tmp that has room and is not mounted noexec")
     if kind is FileKind.PICTURE:
         return "\n".join(_lines_of_picture(data))
     media_type = format_of(data, kind)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from dataplane.extraction.library import text_of_file
+from dataplane.extraction.library import load_for, text_of_file
 from dataplane.forks.answers import serve
 from dataplane.forks.forking import fork_for_each
 from dataplane.indexes.file_kinds import FileKind
@@ -24,4 +24,4 @@ def _answer(task: dict[str, Any], data: bytes) -> bytes:
 
 
 if __name__ == "__main__":
-    fork_for_each(partial(serve, answer=_answer))
+    fork_for_each(partial(serve, answer=_answer, prepare=lambda task: load_for(FileKind(task["kind"]))))
