@@ -22,7 +22,7 @@ from tests.integration.node.conftest import Node
 from tests.support.first_app import app_of, first_app
 from tests.support.node_process import free_ports
 from tests.support.programs.redis_server import redis_server
-from tests.support.programs.server_pair import server_pair
+from tests.support.programs.server_pair import ServerPair, server_pair
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
@@ -54,23 +54,26 @@ def answered_by_replica(node: Node) -> float:
     return float(found)
 
 
+def options_for(pair: ServerPair, redis_port: int) -> dict[str, str]:
+    return {
+        "GLOBAL_DATABASE_URL": pair.primary.local_url(GLOBAL_DATABASE),
+        "REGIONAL_DATABASE_URL": pair.primary.local_url(REGIONAL_DATABASE),
+        "REGIONAL_DATABASE_REPLICA_URL": pair.standby.local_url(REGIONAL_DATABASE),
+        "CACHE_BACKEND": "redis",
+        "REDIS_URL": f"redis://127.0.0.1:{redis_port}/0",
+        "JWT_SECRET": os.urandom(24).hex(),
+        "ANVIL_SECRET_ENCRYPTION_KEY": os.urandom(32).hex(),
+        "CLUSTER_LISTEN_ADDR": "/ip4/127.0.0.1/udp/0/quic-v1",
+        "WORKERS": "1",
+    }
+
+
 def test_no_request_fails_and_no_listing_is_stale(tmp_path: Path) -> None:
     with ExitStack() as stack:
         pair = stack.enter_context(server_pair(tmp_path, synchronous=False, migrated=True))
         [redis_port] = free_ports(1)
         redis = stack.enter_context(redis_server(tmp_path, redis_port))
-        options = {
-            "GLOBAL_DATABASE_URL": pair.primary.local_url(GLOBAL_DATABASE),
-            "REGIONAL_DATABASE_URL": pair.primary.local_url(REGIONAL_DATABASE),
-            "REGIONAL_DATABASE_REPLICA_URL": pair.standby.local_url(REGIONAL_DATABASE),
-            "CACHE_BACKEND": "redis",
-            "REDIS_URL": f"redis://127.0.0.1:{redis_port}/0",
-            "JWT_SECRET": os.urandom(24).hex(),
-            "ANVIL_SECRET_ENCRYPTION_KEY": os.urandom(32).hex(),
-            "CLUSTER_LISTEN_ADDR": "/ip4/127.0.0.1/udp/0/quic-v1",
-            "WORKERS": "1",
-        }
-        node = Node(tmp_path / "node", options)
+        node = Node(tmp_path / "node", options_for(pair, redis_port))
         stack.callback(node.kill)
         node.wait_ready()
         app = app_of(node, first_app(node))
