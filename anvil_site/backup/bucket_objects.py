@@ -46,11 +46,13 @@ SORT_OUT: Final = (
     _FORGET_PRESENT,
     # Their keys are bound to the number of their bucket.
     f"DELETE FROM {VERSIONS} v WHERE v.seal IS NOT NULL AND v.bucket_id <> %(bucket_id)s",
+    f"CREATE UNIQUE INDEX ON {VERSIONS} (id)",
     f"DELETE FROM {PARTS} p WHERE NOT EXISTS (SELECT FROM {VERSIONS} v WHERE v.id = p.version_row_id)",
     f"CREATE INDEX ON {PARTS} (version_row_id)",
     f"CREATE UNIQUE INDEX ON {BLOBS} (id)",
     f"ANALYZE {VERSIONS}",
     f"ANALYZE {PARTS}",
+    f"ANALYZE {BLOBS}",
 )  # fmt: skip
 
 _NEXT_KEYS: Final = f"""
