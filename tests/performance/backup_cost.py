@@ -32,8 +32,8 @@ FACTOR = 10
 MOST_CPU_FACTOR = 15.0
 LEAST_CPU_SECONDS = 1.0
 """Less than this is not told apart from the start of a command."""
-MOST_MORE_MIB = 8.0
-"""Buffers of a fixed size, which little data does not fill."""
+MOST_MORE_MIB = 12.0
+"""Buffers of a fixed size, which little data does not fill: those that unpack a table take up to 9 MiB."""
 OPTIONS = {"ANVIL_SECRET_ENCRYPTION_KEY": "5be86d92a1f4c730" * 4, "INLINE_OBJECT_BYTES": "1024", "LOG_LEVEL": "warning"}
 CLIENTS = 4
 
