@@ -8527,7 +8527,8 @@ components:
           description: 'One of the words is enough: for questions in whole sentences.'
         semantic:
           type: boolean
-          description: Also documents that mean the same in other words. Needs `EMBEDDINGS_URL`.
+          description: Also documents that mean the same in other words. Needs `EMBEDDINGS_URL`
+            or `EMBEDDINGS_FOLDER`.
         fresh:
           type: boolean
           description: Wait until the text index has all that was written before.

@@ -28,7 +28,8 @@ class SearchSerializer(StrictFields, serializers.Serializer[Any]):
         required=False, help_text="One of the words is enough: for questions in whole sentences."
     )
     semantic = serializers.BooleanField(
-        required=False, help_text="Also documents that mean the same in other words. Needs `EMBEDDINGS_URL`."
+        required=False,
+        help_text="Also documents that mean the same in other words. Needs `EMBEDDINGS_URL` or `EMBEDDINGS_FOLDER`.",
     )
     fresh = serializers.BooleanField(
         required=False, help_text="Wait until the text index has all that was written before."
