@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from django.apps import apps
 
@@ -33,6 +33,8 @@ class RegionalSide:
 
     region: str
     buckets: RegionalBuckets
+    report: Callable[[Any], list[Any]] = list
+    """The rows of a query that only reads; from a replica where there is one."""
 
     def require(self, region: str) -> None:
         if region != self.region:

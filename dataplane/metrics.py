@@ -190,8 +190,8 @@ DATABASE_WAITING = _gauge(
 )
 REPLICA_READS = _counter(
     "anvil_database_replica_reads_total",
-    "Statements of listings and searches, with REGIONAL_DATABASE_REPLICA_URL, by who answered: replica, primary (the "
-    "replica is away or behind).",
+    "Statements of listings, searches and statistics, with REGIONAL_DATABASE_REPLICA_URL, by who answered: replica, "
+    "primary (the replica is away or behind).",
     ("by",),
 )
 REPLICA_READS_BY_REPLICA = REPLICA_READS.labels("replica")

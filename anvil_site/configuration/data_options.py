@@ -50,8 +50,8 @@ class DataOptions:
         "REGIONAL_DATABASE_REPLICA_URL",
         kinds.DATABASE_URL,
         "",
-        "A replica of the regional database for listings and searches. They are never older than without it: while the "
-        "replica is behind or away, REGIONAL_DATABASE_URL answers.",
+        "A replica of the regional database for listings, searches and statistics. They are never older than without "
+        "it: while the replica is behind or away, REGIONAL_DATABASE_URL answers.",
         aliases=("DATABASE_REPLICA_URL",),
         secret=True,
     )

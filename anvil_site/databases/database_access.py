@@ -9,8 +9,8 @@ from __future__ import annotations
 import atexit
 import os
 import sys
-from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any
 
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
@@ -131,7 +131,7 @@ def _deployment(options: Options) -> Deployment:
 
         tell_nodes = teller(layout)
     current, keys = options.secret_keys
-    regional = RegionalSide(options.region, RegionalBucketStates(REGIONAL_ALIAS))
+    regional = RegionalSide(options.region, RegionalBucketStates(REGIONAL_ALIAS), _reports(options))
     accountless = options.accountless_tenant
 
     def explain(question: AccessQuestion) -> Explanation:
@@ -147,6 +147,14 @@ def _deployment(options: Options) -> Deployment:
         explain=explain,
         accountless_tenant=accountless,
     )
+
+
+def _reports(options: Options) -> Callable[[Any], list[Any]]:
+    if options.regional_database_replica_url is None:
+        return list
+    from dataplane.metadata.database.replica import ReplicaReports  # noqa: PLC0415 - has models
+
+    return ReplicaReports(options.regional_database_replica_url).rows
 
 
 def _members(layout: Layout) -> View | None:

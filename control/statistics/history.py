@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
+from control.deployment import installed
 from dataplane.metadata.models import StatisticsRow
 from dataplane.metadata.statistics.statistics_rows import DAY_MINUTES, HOURS_MINUTES, MINUTES, beginning
 from dataplane.traffic import percentile
@@ -84,8 +85,9 @@ class History:
 
 def history_of(subject: str, span: Span, now: datetime | None = None) -> History:
     """`subject` as `dataplane.traffic` writes it. Raises django.db.Error where the regional database is unreachable."""
-    rows = StatisticsRow.objects.filter(subject=subject).order_by("starts")
-    points = [_point(row) for row in rows.values_list("starts", *_SUMS, *_LEVELS, "latencies")]
+    query = StatisticsRow.objects.filter(subject=subject).order_by("starts")
+    rows = installed().regional.report(query.values_list("starts", *_SUMS, *_LEVELS, "latencies"))
+    points = [_point(row) for row in rows]
     return arranged(points, span, now or datetime.now(UTC))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import threading
@@ -15,6 +16,7 @@ from operator import sub
 from pathlib import Path
 
 import httpx
+import psycopg
 import pytest
 
 from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
@@ -124,3 +126,35 @@ def test_no_request_fails_and_no_listing_is_stale(tmp_path: Path) -> None:
             client.result()
         assert statuses.keys() == {400, 429}
         assert [line for line in node.log_lines() if line["level"] == "error"] == []
+
+
+def test_reports_come_from_the_replica_only_while_it_has_everything(tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        pair = stack.enter_context(server_pair(tmp_path, synchronous=False, migrated=True))
+        node = Node(tmp_path / "node", options_for(pair, 0) | {"CACHE_BACKEND": "local", "REDIS_URL": ""})
+        stack.callback(node.kill)
+        node.wait_ready()
+        primary, standby = (
+            stack.enter_context(psycopg.connect(server.local_url(REGIONAL_DATABASE), autocommit=True))
+            for server in (pair.primary, pair.standby)
+        )
+
+        def report() -> list[tuple[int, bool]]:
+            steps = json.loads(node.command("statistics_show", "--span", "day", "--format", "json").stdout)
+            return [(step["requests"], step["p50_seconds"] > 0) for step in steps if step["requests"]]
+
+        def is_read_there() -> bool:
+            assert report() == [(9, True)]
+            scans = "SELECT seq_scan + idx_scan > 0 FROM pg_stat_user_tables WHERE relname = 'statistics'"
+            return standby.execute(scans).fetchall() == [(True,)]
+
+        primary.execute(
+            "INSERT INTO statistics (subject, starts, minutes, requests, latencies) "
+            "VALUES ('region', date_trunc('hour', now()) - interval '3 hours', 10, 9, '{9}')"
+        )
+        wait_until(is_read_there, "the replica has answered")
+        standby.execute("SELECT pg_wal_replay_pause()")
+        primary.execute("UPDATE statistics SET requests = 11 WHERE requests = 9")
+        assert report() == [(11, True)]
+        pair.standby.kill()
+        assert report() == [(11, True)]

@@ -43,6 +43,8 @@ logger = logging.getLogger(__name__)
 Connection = AsyncPatientConnection
 Result = TypeVar("Result")
 
+OBJECTION_SECONDS = 2.0
+"""For the statement by which a replica says whether it can answer: the primary could meanwhile."""
 ATTEMPTS = 5
 """Of a transaction that lost a race or was the victim of a deadlock."""
 
@@ -256,11 +258,18 @@ class MetadataPool:
         self, objection: bytes, about: dict[str, Any], query: bytes, parameters: dict[str, Any], *, timed_as: Histogram
     ) -> list[TupleRow] | str:
         """The text that `objection` selects; where that is empty, the rows of `query`. One process of one server
-        answers both, so nothing is tried again."""
+        answers both, so nothing is tried again; one that does not answer the first at once counts as lost."""
 
         async def both(rows: Callable[[bytes, dict[str, Any]], Awaitable[list[TupleRow]]]) -> list[TupleRow] | str:
             began = perf_counter()
-            [(objected,)] = await rows(objection, about)
+            try:
+                async with asyncio.timeout(OBJECTION_SECONDS):
+                    [(objected,)] = await rows(objection, about)
+            except TimeoutError:
+                if connection.direct is not None:
+                    connection.direct.rest()
+                connection.pgconn.finish()  # to cancel the statement would wait for the same server
+                raise ServerSilent(f"no answer for {OBJECTION_SECONDS:g} s") from None
             _measure(metrics.DATABASE_OTHER, perf_counter() - began, objection)
             if objected:
                 return str(objected)

@@ -1,21 +1,24 @@
-"""Listings and searches read a replica where one has all that was acknowledged before they began, else the primary.
+"""Listings, searches and reports read a replica where one has all that was acknowledged before they began.
 
-So they are never older than with the primary alone. Must not know: what is read.
+Else the primary: so they are never older than with that alone. Must not know: what is read.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from time import monotonic
+from time import monotonic, sleep
 from typing import Any, Final, Protocol
 
 import psycopg
+from django.db import connections
+from django.db.models import QuerySet
 from prometheus_client import Histogram
 from psycopg.rows import TupleRow
 
 from dataplane import metrics
 from dataplane.errors import DomainError
+from dataplane.metadata.database.patient_connection import PatientConnection
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import statement
 
@@ -23,6 +26,8 @@ logger = logging.getLogger(__name__)
 
 WAIT_SECONDS: Final = 0.5
 """For a connection to the replica."""
+CONNECT_SECONDS: Final = 2
+"""The same for one that is made for a report; libpq takes no less."""
 LOOKS: Final = (0.0, 0.001, 0.002, 0.004, 0.008, 0.016)
 """Seconds before each look whether the replica has caught up."""
 SHORTEST_REST_SECONDS: Final = 1.0
@@ -36,6 +41,8 @@ _WRITTEN = statement(
 )
 """All that can be seen here, with what does not wait for the disk, as documents of text indexes. After a failover the
 timeline is another one: positions of two do not compare."""
+_ABOUT: Final = ("position", "timeline", "system")
+_BEHIND: Final = "it is behind"
 _HAS_IT = statement(
     """
     SELECT CASE
@@ -59,15 +66,38 @@ class Reads(Protocol):
         ...
 
 
-class ReplicaReads:
-    """A replica that cannot be used is left alone for a while, at first a second."""
+class _Replica:
+    """One that cannot be used is left alone for a while, at first a second."""
 
-    def __init__(self, primary: MetadataPool, dsn: str, *, size: int, prepare: bool) -> None:
-        self._primary = primary
-        self._replica = MetadataPool(dsn, size=size, prepare=prepare, wait_seconds=WAIT_SECONDS, is_measured=False)
+    def __init__(self) -> None:
         self._rests_until = 0.0
         self._rest_seconds = SHORTEST_REST_SECONDS
         self._trouble = ""
+
+    def _is_well(self) -> None:
+        metrics.REPLICA_READS_BY_REPLICA.inc()
+        self._rest_seconds = SHORTEST_REST_SECONDS
+        if self._trouble:
+            self._trouble = ""
+            logger.info("The replica is used again")
+
+    def _leave_alone(self, trouble: str) -> None:
+        if monotonic() < self._rests_until:
+            return  # another read met the same trouble
+        self._rests_until = monotonic() + self._rest_seconds
+        self._rest_seconds = min(2 * self._rest_seconds, LONGEST_REST_SECONDS)
+        if trouble != self._trouble:
+            self._trouble = trouble
+            logger.warning("The replica is not used for now: the primary answers", extra={"reason": trouble})
+
+
+class ReplicaReads(_Replica):
+    """For the statements of a worker's event loop."""
+
+    def __init__(self, primary: MetadataPool, dsn: str, *, size: int, prepare: bool) -> None:
+        super().__init__()
+        self._primary = primary
+        self._replica = MetadataPool(dsn, size=size, prepare=prepare, wait_seconds=WAIT_SECONDS, is_measured=False)
 
     async def open(self) -> None:
         await self._replica.open(is_needed=False)
@@ -99,27 +129,49 @@ class ReplicaReads:
     ) -> list[TupleRow] | str:
         """The rows, or why the replica cannot answer for what was `written`. What one connection has seen does not hold
         for the next: that may lead to another replica, or to this one after a crash, which set it back."""
-        about = dict(zip(("position", "timeline", "system"), written, strict=True))
+        about = dict(zip(_ABOUT, written, strict=True))
         for seconds in LOOKS:
             if seconds:
                 await asyncio.sleep(seconds)
             answer = await self._replica.read_unless(_HAS_IT, about, query, parameters, timed_as=timed_as)
-            if answer != "it is behind":
+            if answer != _BEHIND:
                 break
         return answer
 
-    def _is_well(self) -> None:
-        metrics.REPLICA_READS_BY_REPLICA.inc()
-        self._rest_seconds = SHORTEST_REST_SECONDS
-        if self._trouble:
-            self._trouble = ""
-            logger.info("The replica is used again")
 
-    def _leave_alone(self, trouble: str) -> None:
-        if monotonic() < self._rests_until:
-            return  # another read met the same trouble
-        self._rests_until = monotonic() + self._rest_seconds
-        self._rest_seconds = min(2 * self._rest_seconds, LONGEST_REST_SECONDS)
-        if trouble != self._trouble:
-            self._trouble = trouble
-            logger.warning("The replica is not used for now: the primary answers", extra={"reason": trouble})
+class ReplicaReports(_Replica):
+    """For Django's queries, in any thread. Reports are rare: each has a connection of its own."""
+
+    def __init__(self, dsn: str) -> None:
+        super().__init__()
+        self._dsn = dsn
+
+    def rows(self, query: QuerySet[Any, Any]) -> list[TupleRow]:
+        """Those of a `values_list` with columns that Django does not convert. Raises `django.db.Error`."""
+        if monotonic() >= self._rests_until:
+            with connections[query.db].cursor() as primary:
+                primary.execute(_WRITTEN.decode())
+                about = dict(zip(_ABOUT, primary.fetchone(), strict=True))
+            try:
+                answer = self._ask(about, query)
+            except psycopg.Error as error:
+                answer = str(error)
+            if not isinstance(answer, str):
+                self._is_well()
+                return answer
+            self._leave_alone(answer)
+        metrics.REPLICA_READS_BY_PRIMARY.inc()
+        return list(query)
+
+    def _ask(self, about: dict[str, Any], query: QuerySet[Any, Any]) -> list[TupleRow] | str:
+        """In one transaction, for which a pooler lends the same session."""
+        text, parameters = query.query.sql_with_params()
+        with PatientConnection.connect(self._dsn, connect_timeout=CONNECT_SECONDS, prepare_threshold=None) as replica:
+            replica.isolation_level = psycopg.IsolationLevel.READ_COMMITTED
+            replica.execute("SET LOCAL TimeZone = 'UTC'")
+            for seconds in LOOKS:
+                sleep(seconds)
+                [(objected,)] = replica.execute(_HAS_IT, about).fetchall()
+                if objected != _BEHIND:
+                    break
+            return str(objected) or replica.execute(text.encode(), parameters, binary=True).fetchall()

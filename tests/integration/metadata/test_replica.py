@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import signal
 import time
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
@@ -15,7 +17,7 @@ from prometheus_client import Histogram
 from anvil_site.databases.postgres import REGIONAL_DATABASE, EmbeddedPostgres
 from dataplane import metrics
 from dataplane.contracts import BucketRecord
-from dataplane.metadata.database import pool, replica
+from dataplane.metadata.database import direct_statements, pool, replica
 from dataplane.metadata.store import MetadataStore
 from tests.support.metadata import make_bucket, make_inline
 from tests.support.postgres import TEST_SETTINGS
@@ -131,6 +133,26 @@ async def test_a_replica_that_restarts_between_the_look_and_the_listing_is_not_b
         with psycopg.connect(standby, autocommit=True) as connection:
             connection.execute("ALTER SYSTEM RESET recovery_min_apply_delay")
             connection.execute("SELECT pg_reload_conf()")
+    await answers(store, bucket)
+
+
+async def test_a_replica_that_hangs_is_not_waited_for(
+    store: MetadataStore, bucket: BucketRecord, pair: ServerPair, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await store.put(bucket, make_inline(bucket, "new"))
+    await answers(store, bucket)
+    with psycopg.connect(pair.standby.local_url("postgres")) as standby:
+        found = standby.execute("SELECT pid FROM pg_stat_activity WHERE datname = %s", [REGIONAL_DATABASE])
+        stopped = [pair.standby.pid, *(pid for (pid,) in found)]
+    monkeypatch.setattr(pool, "OBJECTION_SECONDS", 0.2)
+    for pid in stopped:
+        os.kill(pid, signal.SIGSTOP)
+    try:
+        async with asyncio.timeout(direct_statements.CANCEL_SECONDS):
+            assert await listed(store, bucket) == ["new"]
+    finally:
+        for pid in stopped:
+            os.kill(pid, signal.SIGCONT)
     await answers(store, bucket)
 
 
