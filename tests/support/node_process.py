@@ -81,21 +81,22 @@ def give_database(storage: Path, software: Software = PRESENT) -> None:
 
 @functools.cache
 def _empty_database(software: Software) -> Path:
-    """Made once by each test process. Released versions made it for any command that needs one."""
+    """Made once by each test process. The first release made it for any command that needs one, later ones migrate."""
     folder = Path(tempfile.mkdtemp(prefix="anvil-database-"))
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     folder.chmod(0o755)
-    made = subprocess.run(
-        software.command("migrate" if software == PRESENT else "showmigrations"),
-        cwd=software.root,
-        env=node_environment() | {"STORAGE_PATH": str(folder / "d")},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    if made.returncode:
-        raise NodeFailed(f"no database could be made: {made.stderr[-2000:]}")
-    return folder / "d" / "postgres" / "data"
+    for command in ("migrate",) if software == PRESENT else ("showmigrations", "migrate"):
+        made = subprocess.run(
+            software.command(command),
+            cwd=software.root,
+            env=node_environment() | {"STORAGE_PATH": str(folder / "d")},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        if not made.returncode:
+            return folder / "d" / "postgres" / "data"
+    raise NodeFailed(f"no database could be made: {made.stderr[-2000:]}")
 
 
 class NodeFailed(Exception):
