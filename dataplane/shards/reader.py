@@ -10,10 +10,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing
+from contextvars import copy_context
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TypeVar
 
 from dataplane import metrics
@@ -29,6 +33,9 @@ from dataplane.transport.base import ShardTransport
 
 logger = logging.getLogger(__name__)
 
+LONG_SEGMENTS = 3 * SPAN_SEGMENTS
+"""A shorter read is over before threads have gained anything."""
+
 Span = TypeVar("Span", bound=Sequence[SegmentRange])
 Plain = TypeVar("Plain")
 
@@ -42,6 +49,8 @@ class ReadSettings:
     """Of all reads of the process together; above it nothing is read ahead. What each read needs to go on at all is
     bounded by who admits reads."""
     patience: Patience = field(default_factory=Patience)
+    spare_core: bool = field(default_factory=lambda: len(os.sched_getaffinity(0)) > 1)
+    """Whether a thread can run beside the event loop."""
 
 
 class ShardReader:
@@ -64,6 +73,9 @@ class ShardReader:
         self.own_files = own_files
         self.on_damage = on_damage
         self._in_flight_bytes = 0
+        self._long_reads = 0
+        self._threads = ThreadPoolExecutor(1, "cached-reads")
+        """Never waits for a drive."""
 
     async def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
         """The plain bytes [start, stop) in pieces of at most one segment, verified.
@@ -107,21 +119,44 @@ class ShardReader:
     ) -> AsyncGenerator[bytes | memoryview, None]:
         """A piece for each range, up to the first segment that the fast path does not return.
 
-        What is in the page cache is read on the event loop, a segment between two turns of it; from the first segment
-        on that is not, all is read ahead in the threads of the drive.
+        What is in the page cache is read on the event loop, a segment between two turns of it. The only long read of
+        the process has it decrypted in a thread while the loop sends; several keep the cores busy anyway. From the
+        first segment on that is not in the cache, all is read ahead in the threads of the drive.
         """
-        came = 0
-        while (piece := spans.at_once(ranges[came : came + 1])) is not None:
-            yield piece
-            came += 1
-            if came == len(ranges):
-                return
-            await asyncio.sleep(0)  # a client that takes everything at once never makes the reply wait
-        if not spans.one_drive:
-            return
-        left = ranges[came:]
-        grouped = [left[i : i + SPAN_SEGMENTS] for i in range(0, len(left), SPAN_SEGMENTS)]
-        async with aclosing(self._read_ahead(spans.read, grouped, spans.segment_bytes)) as found:
+        came, is_long = 0, len(ranges) >= LONG_SEGMENTS
+        self._long_reads += is_long
+        try:
+            if is_long and self._long_reads == 1 and self.settings.spare_core:
+                async with aclosing(self._in_spans(partial(self._beside, spans), ranges, spans)) as pieces:
+                    async for piece in pieces:
+                        yield piece
+                        came += 1
+                        if self._long_reads > 1:
+                            break
+            while came < len(ranges) and (cached := spans.at_once(ranges[came : came + 1])) is not None:
+                yield cached
+                came += 1
+                if came < len(ranges):
+                    await asyncio.sleep(0)  # a client that takes everything at once never makes the reply wait
+            if came < len(ranges) and spans.one_drive:
+                async with aclosing(self._in_spans(spans.read, ranges[came:], spans)) as pieces:
+                    async for piece in pieces:
+                        yield piece
+        finally:
+            self._long_reads -= is_long
+
+    def _beside(self, spans: SpanReader, span: Sequence[SegmentRange]) -> Awaitable[bytes | None]:
+        return asyncio.get_running_loop().run_in_executor(self._threads, copy_context().run, spans.at_once, span)
+
+    async def _in_spans(
+        self,
+        read: Callable[[Sequence[SegmentRange]], Awaitable[bytes | None]],
+        ranges: Sequence[SegmentRange],
+        spans: SpanReader,
+    ) -> AsyncGenerator[memoryview, None]:
+        """A piece for each range, up to the first span that `read` does not return."""
+        grouped = [ranges[i : i + SPAN_SEGMENTS] for i in range(0, len(ranges), SPAN_SEGMENTS)]
+        async with aclosing(self._read_ahead(read, grouped, spans.segment_bytes)) as found:
             async for span, plain in found:
                 if plain is None:
                     return

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import random
+import threading
 from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
@@ -19,7 +20,7 @@ from dataplane.erasure.stripes import SegmentRange
 from dataplane.errors import ObjectDamaged
 from dataplane.shards import spans
 from dataplane.shards.placing import WriteSettings
-from dataplane.shards.reader import ShardReader
+from dataplane.shards.reader import ReadSettings, ShardReader
 from dataplane.shards.writer import ShardWriter
 from dataplane.transport.lanes import Lane
 from tests.support.engine import RING, Stores, make_stores
@@ -120,6 +121,32 @@ async def test_from_where_the_page_cache_ends_a_thread_reads_on(
 
     monkeypatch.setattr(spans.SpanReader, "at_once", cached)
     assert await stored.read(5, SIZE - 5) == DATA[5 : SIZE - 5]
+
+
+@pytest.mark.parametrize("stored", [6], ids=["4+2"], indirect=True)
+@pytest.mark.usefixtures("only_fast")
+async def test_a_long_read_is_decrypted_beside_the_loop_while_it_is_the_only_one(
+    stored: Stored, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    original, on_loop = spans.SpanReader.at_once, []
+
+    def noted(reader: spans.SpanReader, span: Sequence[SegmentRange]) -> bytes | None:
+        if threading.current_thread() is threading.main_thread():
+            on_loop.append(span[0].index)
+        return original(reader, span)
+
+    monkeypatch.setattr(spans.SpanReader, "at_once", noted)
+    stored.reader.settings = ReadSettings(spare_core=True)
+    first, second = (stored.reader.read(stored.blob, 0, SIZE) for _ in range(2))
+    async with aclosing(first), aclosing(second):
+        pieces = [await anext(first) for _ in range(3)]
+        assert on_loop == []
+        assert await anext(second) == DATA[:SEGMENT]
+        pieces += [piece async for piece in first]
+    assert b"".join(pieces) == DATA
+    assert on_loop == [0, 3, 4, 5, 6, 7]
+    on_loop.clear()
+    assert (await stored.read(), on_loop) == (DATA, [])
 
 
 async def test_a_long_read_leaves_the_loop_to_others_after_each_segment(stored: Stored) -> None:
