@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -117,10 +116,10 @@ async def test_a_token_does_nothing_beyond_its_scopes_whoever_allows_it(store: S
     await store.policy("Allow", "s3:GetObject", "arn:aws:iam::acme:user/app")
     wanted = store.wanted(OWNER, "GetObject", "closed/b")
     scopes = (Grant("object:read", "photos/open/*"),)
-    narrow = replace(wanted, caller=replace(wanted.caller, principal=confined(wanted.caller.principal, scopes)))
+    narrow = wanted._replace(caller=wanted.caller._replace(principal=confined(wanted.caller.principal, scopes)))
     with pytest.raises(AccessDenied):
         await store.read(narrow)
-    assert await store.read(replace(narrow, key="open/a")) == 4
+    assert await store.read(narrow._replace(key="open/a")) == 4
 
 
 async def test_watches_ask_for_a_prefix_again_and_again(store: Store) -> None:
@@ -129,7 +128,7 @@ async def test_watches_ask_for_a_prefix_again_and_again(store: Store) -> None:
     assert (await store.gateway.authorizer.check(listing)).name == "photos"
     for prefix in ("closed/", ""):
         with pytest.raises(AccessDenied):
-            await store.gateway.authorizer.check(replace(listing, query={"prefix": prefix}))
+            await store.gateway.authorizer.check(listing._replace(query={"prefix": prefix}))
     await store.policy("Deny", "s3:ListBucket", "*", Resource="arn:aws:s3:::photos")
     with pytest.raises(AccessDenied):
         await store.gateway.authorizer.check(listing)
