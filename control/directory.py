@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection, Mapping
 from datetime import datetime
 from functools import partial
 
+from django.db import transaction
 from django.db.models import Prefetch, QuerySet
 
 from control.deployment import RegionalSide
@@ -20,6 +21,7 @@ from control.lookup_cache import LookupCache
 from control.models import Bucket, BucketDocument, BucketPhase
 from control.models import Credential as CredentialRow
 from control.orm_threads import WAITING_LIMIT, OrmThreads
+from control.services import audit
 from control.services.accounts import credentials, encryption_keys, tenants
 from control.services.accounts.allowances import quotas_of, rates_of
 from control.services.announcements import Changed
@@ -183,6 +185,15 @@ class DjangoDirectory:
 
     async def enable_object_lock(self, bucket: BucketRecord, *, actor: str) -> BucketRecord:
         return await self._change(bucket, lambda row: buckets.enable_object_lock(row, origin=Origin(actor)))
+
+    async def audit(
+        self, bucket: BucketRecord, key: str, action: str, after: Mapping[str, object], *, actor: str
+    ) -> None:
+        def record() -> None:
+            with transaction.atomic():
+                audit.record(Origin(actor), action, f"{bucket.name}/{key}", tenant=bucket.tenant_name, after=after)
+
+        await self._writers.submit(record)
 
     async def _change(self, bucket: BucketRecord, service: Callable[[Bucket], Bucket]) -> BucketRecord:
         try:

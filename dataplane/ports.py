@@ -162,6 +162,12 @@ class Directory(Protocol):
         """Says of a bucket what its region has enabled already."""
         ...
 
+    async def audit(
+        self, bucket: BucketRecord, key: str, action: str, after: Mapping[str, object], *, actor: str
+    ) -> None:
+        """For a change in the region's database, after it was made."""
+        ...
+
     async def document(self, bucket: BucketRecord, kind: DocumentKind) -> str | None:
         """A configuration document in its stored form, None where there is none. Nothing is asked for one that
         `bucket.documents` does not name."""

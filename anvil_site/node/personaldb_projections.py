@@ -8,6 +8,7 @@ from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.engine import Engine
 from control.directory import load_bucket
 from control.models import Bucket
+from control.relations.adapter import DjangoPermissions
 from dataplane.contracts import BucketRecord
 from dataplane.jobs.leased import LeaseKeeper
 from dataplane.jobs.project_personaldbs import ProjectPersonalDbs
@@ -20,7 +21,9 @@ def projections_job(engine: Engine, keeper: LeaseKeeper, stack: AsyncExitStack) 
     rows = GroupRows(engine.metadata.pool)
     projections = Projections(rows)
     stack.push_async_callback(projections.close)
-    return ProjectPersonalDbs(rows, projections, engine.objects, _bucket).periodic_job(keeper)
+    permissions = DjangoPermissions()
+    stack.callback(permissions.close)
+    return ProjectPersonalDbs(rows, projections, engine.objects, _bucket, permissions).periodic_job(keeper)
 
 
 async def _bucket(bucket_id: int) -> BucketRecord | None:

@@ -1,4 +1,4 @@
-"""Writes the files that are derived from PersonalDB groups, whenever a group has changed.
+"""Writes the files that are derived from PersonalDB groups, whenever a group or the rights of a reader change.
 
 They are ordinary objects of its bucket: who may read the object may read the file. Must not know: who stores buckets.
 """
@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from dataplane import metrics
+from dataplane.authz.port import HeldPermissions
 from dataplane.contracts import BucketRecord, ObjectAttributes, ObjectHeaders
 from dataplane.errors import DomainError, InvalidArgument
 from dataplane.jobs.leased import LeaseKeeper
@@ -22,11 +23,14 @@ from dataplane.objects.store import ObjectStore
 from dataplane.objects.whole_body import WholeBody
 from dataplane.personaldb.entries import read_statement
 from dataplane.personaldb.projections import Projections
+from dataplane.personaldb.readers import find_readers
 from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
 
 logger = logging.getLogger(__name__)
 
 EVERY_SECONDS: Final = 2.0
+_READERS_AT_ONCE: Final = 20
+"""Groups whose readers are looked up in a turn."""
 _ATTRIBUTES: Final = ObjectAttributes(headers=ObjectHeaders(content_type="application/vnd.sqlite3"))
 
 FindBucket = Callable[[int], Awaitable[BucketRecord | None]]
@@ -52,11 +56,21 @@ class _Files:
 
 
 class ProjectPersonalDbs:
-    def __init__(self, rows: GroupRows, projections: Projections, objects: ObjectStore, bucket: FindBucket) -> None:
+    def __init__(
+        self,
+        rows: GroupRows,
+        projections: Projections,
+        objects: ObjectStore,
+        bucket: FindBucket,
+        permissions: HeldPermissions,
+    ) -> None:
         self._rows = rows
         self._projections = projections
         self._objects = objects
         self._bucket = bucket
+        self._permissions = permissions
+        self._after = 0
+        """The last group whose readers were looked up."""
 
     def periodic_job(self, keeper: LeaseKeeper) -> PeriodicJob:
         return keeper.periodic(
@@ -64,7 +78,19 @@ class ProjectPersonalDbs:
         )
 
     async def _is_due(self) -> bool:
+        await self._look_at_readers()
         return bool(await self._rows.projections.due())
+
+    async def _look_at_readers(self) -> None:
+        """Files are due again where relationships allow their readers something else by now."""
+        groups = await self._rows.projections.with_readers(self._after, _READERS_AT_ONCE)
+        self._after = groups[-1][0] if len(groups) == _READERS_AT_ONCE else 0
+        for group_id, bucket_id, name in groups:
+            former = await self._rows.projections.get(group_id)
+            if (bucket := await self._bucket(bucket_id)) is not None:
+                readers = await find_readers(self._permissions, bucket, name, former.definition)
+                if readers.fingerprint != former.readers:
+                    await self._rows.projections.reach(group_id, Projected(former.definition, 0))
 
     async def run(self, _lease: HeldLease) -> None:
         for bucket_id, name in await self._rows.projections.due():
@@ -78,11 +104,14 @@ class ProjectPersonalDbs:
     async def _write(self, bucket: BucketRecord, name: str, group: Group) -> None:
         former = await self._rows.projections.get(group.id)
         missing = await self._rows.projections.first_missing(group.id, former.index)
-        files, fault = _Files(self._objects, bucket, name), None
+        readers = await find_readers(self._permissions, bucket, name, former.definition)
+        files, fault = _Files(self._objects, bucket, name), readers.fault
         try:
-            await self._projections.write(group, former.definition, files.read, files.write)
+            await self._projections.write(group, former.definition, readers, files.read, files.write)
         except InvalidArgument as error:  # until the group or the definition changes
             fault = str(error)
-        await self._rows.projections.reach(group.id, Projected(former.definition, group.head_index, fault))
+        await self._rows.projections.reach(
+            group.id, Projected(former.definition, group.head_index, fault, readers.fingerprint)
+        )
         if missing is not None and former.index:
             metrics.PERSONALDB_LAG_SECONDS.set(time.time() - read_statement(missing).time / 1e6)

@@ -12,8 +12,9 @@ import apsw
 
 from dataplane.forks.answers import serve
 from dataplane.forks.forking import fork_for_each
-from dataplane.personaldb.entries import PROJECTION, Kind
+from dataplane.personaldb.entries import PROJECTION, ROWS, Kind
 from dataplane.personaldb.history import derive
+from dataplane.personaldb.row_names import MAX_NAME_BYTES, MAX_ROWS, Shared, row_name
 from dataplane.personaldb.schema import (
     NotShareable,
     make_schema,
@@ -27,7 +28,9 @@ def _answer(task: dict[str, Any], data: bytes) -> bytes:
     """`Y` and a document, or `N` and the reason."""
     try:
         if task["kind"] == PROJECTION:
-            return b"Y" + _derive(data, task["parts"], task["wanted"])
+            return b"Y" + _derive(data, task["parts"], task["wanted"], task["readers"])
+        if task["kind"] == ROWS:
+            return b"Y" + json.dumps(_rows(data, task["tables"]), ensure_ascii=False).encode()
         if task["kind"] == Kind.SCHEMA:
             found = _tables(data)
         elif task["kind"] == Kind.SNAPSHOT:
@@ -39,13 +42,14 @@ def _answer(task: dict[str, Any], data: bytes) -> bytes:
         return b"N" + str(reason).encode(errors="replace")
 
 
-def _derive(data: bytes, parts: list[tuple[str, int]], wanted: dict[str, Any]) -> bytes:
+def _derive(data: bytes, parts: list[tuple[str, int]], wanted: dict[str, Any], readers: dict[str, Any]) -> bytes:
     """A file with some of what the parts of `data` make together."""
     entries, start = [], 0
     for kind, size in parts:
         entries.append((Kind(kind), data[start : start + size]))
         start += size
-    return derive(entries, wanted)
+    shared = {name: Shared(frozenset(folders), frozenset(rows)) for name, (folders, rows) in readers.items()}
+    return derive(entries, wanted, shared)
 
 
 def _tables(data: bytes) -> dict[str, Any]:
@@ -82,12 +86,40 @@ def _changes(data: bytes, tables: dict[str, Any]) -> dict[str, dict[str, int]]:
                 raise NotShareable(f"the changeset changes the table {change.name!r}, which the group does not have")
             if [change.column_count, sorted(change.pk_columns)] != tables[change.name]:
                 raise NotShareable(f"the changeset has other columns for the table {change.name!r} than the group")
+            if change.op == "UPDATE" and _sets_key(change):
+                raise NotShareable(f"the changeset updates a primary key of {change.name!r}, which SQLite's never do")
             counts.setdefault(change.name, Counter())[change.op.lower()] += 1
-    except apsw.Error as error:
+    except (apsw.Error, UnicodeDecodeError) as error:
         raise NotShareable(f"the changeset is damaged: {error}") from error
     if not counts:
         raise NotShareable("the changeset changes nothing")
     return {name: dict(count) for name, count in counts.items()}
+
+
+def _sets_key(change: Any) -> bool:
+    """Then it could replace another row than the one that it names."""
+    old, new = change.old, change.new
+    return any(new[place] is not apsw.no_change and new[place] != old[place] for place in change.pk_columns)
+
+
+def _rows(data: bytes, tables: list[str]) -> dict[str, str]:
+    """Names of the rows that it changes in these tables, with the table of each; one more than `MAX_ROWS` at most."""
+    found: dict[str, str] = {}
+    try:
+        for change in apsw.Changeset.iter(data):
+            if change.name in tables:
+                row = change.old or change.new or ()
+                name = row_name(change.name, [row[place] for place in sorted(change.pk_columns)])
+                if len(name.encode()) > MAX_NAME_BYTES:
+                    raise NotShareable(
+                        f"the key of {name[:60]!r}... has over {MAX_NAME_BYTES} bytes: it takes rights to the table"
+                    )
+                found[name] = change.name
+                if len(found) > MAX_ROWS:
+                    break
+    except (apsw.Error, UnicodeDecodeError) as error:
+        raise NotShareable(f"the changeset is damaged: {error}") from error
+    return found
 
 
 if __name__ == "__main__":

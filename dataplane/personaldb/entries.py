@@ -29,6 +29,11 @@ MAX_PAYLOAD_BYTES: Final = 256 << 20
 
 PROJECTION: Final = "projection"
 """No entry, but a file that is derived from entries."""
+READER: Final = "$reader"
+"""Among the conditions of a projection: the rows that this user may read. Versions that know no readers find no such
+column, and write nothing."""
+ROWS: Final = "rows"
+"""No entry, but the names of the rows that one changes."""
 
 
 class Kind(enum.StrEnum):

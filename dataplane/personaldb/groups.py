@@ -9,10 +9,10 @@ from __future__ import annotations
 import json
 import time
 import uuid
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, replace
 from importlib.util import find_spec
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, PreconditionFailed
@@ -22,18 +22,33 @@ from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.personaldb.group_rows import Group, GroupRows, StoredEntry
 from dataplane.metadata.personaldb.head_rows import HeadRows
 from dataplane.metadata.personaldb.key_rows import KeyRows
-from dataplane.personaldb.entries import GENESIS, Kind, Statement, read_statement, sha256
+from dataplane.personaldb.entries import GENESIS, ROWS, Kind, Statement, read_statement, sha256
 from dataplane.personaldb.heads import Heads
+from dataplane.personaldb.row_names import MAX_NAME_BYTES, MAX_ROWS
 from dataplane.personaldb.signing import SigningKeys
 
 _NODE: Final = "node"
 """Author of renewals."""
-_MOST_ANSWERED: Final = 1 << 20
+_MOST_ANSWERED: Final = 2 * MAX_ROWS * MAX_NAME_BYTES
 _LIMITS: Final = Limits(memory_bytes=1 << 30, cpu_seconds=30)
 
 Pieces = Callable[[], AsyncIterator[bytes | memoryview]]
-Allow = Callable[[Collection[str] | None], Awaitable[None]]
-"""Raises unless the author may change these tables; None: all of them, and the schema."""
+
+
+class Rights(Protocol):
+    """Of an entry's author."""
+
+    async def has_all(self) -> bool:
+        """Whether it may change all tables, and the schema."""
+        ...
+
+    async def refused(self, names: Sequence[str]) -> list[str]:
+        """Of tables or rows, by their names below the group's, those that it may not change."""
+        ...
+
+
+class NotAllowed(Exception):
+    """The message says what an author may not change, and what would allow it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,8 +94,8 @@ class PersonalDbs:
         self.heads.close()
         await self._nursery.close()
 
-    async def create(self, bucket_id: int, name: str, schema: bytes, author: str) -> Group:
-        """Again with the same schema it answers the same until there is a second entry.
+    async def create(self, bucket_id: int, name: str, schema: bytes, author: str) -> tuple[Group, bool]:
+        """The group, and whether it is new: again with the same schema it is found until there is a second entry.
 
         Raises `AlreadyExists`, `InvalidArgument`.
         """
@@ -92,18 +107,19 @@ class PersonalDbs:
             found = await self.rows.find(bucket_id, name)
             if found.head_index != 1 or not _is_same(await self.rows.page(found, 0, 1), wanted):
                 raise AlreadyExists("PersonalDB group", name)
-            return found
-        return await self.rows.find(bucket_id, name)
+            return found, False
+        return await self.rows.find(bucket_id, name), True
 
-    async def submit(self, group: Group, wanted: Proposal, allow: Allow) -> StoredEntry:
+    async def submit(self, group: Group, wanted: Proposal, rights: Rights) -> StoredEntry:
         """Again with the same it answers the same.
 
-        Raises `PreconditionFailed` where the head is another one by now, `InvalidArgument`, and what `allow` does.
+        Raises `PreconditionFailed` where the head is another one by now, `InvalidArgument`, `NotAllowed`.
         """
         if (group.head_index + 1, group.head_hash) != (wanted.index, wanted.previous):
             return await self._former(group, wanted)
         found = await self._decoded(wanted, group.tables)
-        await allow(found if wanted.kind is Kind.CHANGESET else None)
+        if not await rights.has_all():
+            await self._judge(wanted, sorted(found), rights)
         entry = await self._certified(group.uid, wanted)
         if not await self._append(group, wanted, entry, found if wanted.kind is Kind.SCHEMA else None):
             return await self._former(group, wanted)
@@ -121,6 +137,24 @@ class PersonalDbs:
                 if await self._append(group, wanted, entry):
                     return replace(group, head_index=wanted.index, head_hash=entry.hash)
         return group
+
+    async def _judge(self, wanted: Proposal, tables: Sequence[str], rights: Rights) -> None:
+        """Who may not change a table must be allowed each of its rows that the entry changes."""
+        if wanted.kind is not Kind.CHANGESET:
+            raise NotAllowed("you may not change the schema")
+        if not (tables := await rights.refused(tables)):
+            return
+        rows = await self._asked({"kind": ROWS, "tables": tables}, wanted.payload)
+        if len(rows) > MAX_ROWS:
+            raise NotAllowed(
+                f"you may not change the table {tables[0]!r}, and more than {MAX_ROWS:,} single rows take that"
+            )
+        if refused := await rights.refused(list(rows)):
+            others = f" and {len(refused) - 1:,} more" if refused[1:] else ""
+            raise NotAllowed(
+                f"you may not change the table {rows[refused[0]]!r}, nor its row {refused[0]!r}{others}. Nothing was "
+                "taken: undo that in your file, or get the right to write it"
+            )
 
     async def _append(
         self, group: Group, wanted: Proposal, entry: StoredEntry, tables: dict[str, Any] | None = None
@@ -159,7 +193,9 @@ class PersonalDbs:
 
     async def _decoded(self, wanted: Proposal, tables: dict[str, Any] | None = None) -> dict[str, Any]:
         """Tables of a schema, or counts of changes. Raises `InvalidArgument`."""
-        task, payload = {"kind": wanted.kind, "tables": tables}, wanted.payload
+        return await self._asked({"kind": wanted.kind, "tables": tables}, wanted.payload)
+
+    async def _asked(self, task: dict[str, Any], payload: Payload) -> dict[str, Any]:
         answer = await ask(self._nursery, task, payload.size, payload.pieces(), limits=_LIMITS, most=_MOST_ANSWERED)
         if answer[:1] != b"Y":
             reason = answer[1:].decode(errors="replace") or f"to read it takes more than {_LIMITS}"

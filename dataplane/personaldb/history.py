@@ -12,12 +12,14 @@ from typing import Any
 import apsw
 
 from dataplane.personaldb.conversion import convert
-from dataplane.personaldb.entries import Kind
+from dataplane.personaldb.entries import READER, Kind
+from dataplane.personaldb.row_names import Shared, row_name
 from dataplane.personaldb.schema import (
     ROW_NUMBER,
     SNAPSHOT_TABLE,
     NotShareable,
     Schema,
+    Table,
     read_document,
     read_snapshot_schema,
     tables_of,
@@ -40,7 +42,7 @@ def take_step(database: apsw.Connection, schema: Schema, kind: Kind, payload: by
     return schema
 
 
-def derive(entries: Iterable[tuple[Kind, bytes]], wanted: Mapping[str, Any]) -> bytes:
+def derive(entries: Iterable[tuple[Kind, bytes]], wanted: Mapping[str, Any], readers: Mapping[str, Shared]) -> bytes:
     """A SQLite file with some tables, columns and rows. `wanted`: as `projections.py` describes it.
 
     Raises `NotShareable`.
@@ -53,13 +55,16 @@ def derive(entries: Iterable[tuple[Kind, bytes]], wanted: Mapping[str, Any]) -> 
     for name, of_table in wanted.items():
         if name not in tables:
             raise NotShareable(f"there is no table {name!r}: there are {', '.join(tables)}")
-        _derive_table(database, name, tables[name].columns, of_table)
+        _derive_table(database, name, tables[name], of_table, readers)
     return database.serialize("derived")
 
 
-def _derive_table(database: apsw.Connection, name: str, there: tuple[str, ...], wanted: Mapping[str, Any]) -> None:
-    there = tuple(column for column in there if column != ROW_NUMBER)
-    columns, where = wanted.get("columns") or there, wanted.get("where") or {}
+def _derive_table(
+    database: apsw.Connection, name: str, table: Table, wanted: Mapping[str, Any], readers: Mapping[str, Shared]
+) -> None:
+    there = tuple(column for column in table.columns if column != ROW_NUMBER)
+    columns, where = wanted.get("columns") or there, dict(wanted.get("where") or {})
+    shared = readers[str(where.pop(READER))] if READER in where else None
     for column in (*columns, *where):
         if column not in there:
             raise NotShareable(f"the table {name!r} has no column {column!r}: it has {', '.join(there)}")
@@ -76,6 +81,9 @@ def _derive_table(database: apsw.Connection, name: str, there: tuple[str, ...], 
     database.execute(f"CREATE TABLE derived.{name_of(name)} ({', '.join(lines)})")
     taken = ", ".join(map(name_of, columns))
     fitting = " AND ".join(f"{name_of(column)} IS ?" for column in where) or "1"
+    if shared is not None:
+        database.create_scalar_function("is_shared", lambda *key: row_name(name, key) in shared)
+        fitting += f" AND is_shared({', '.join(name_of(table.columns[place]) for place in sorted(table.key))})"
     database.execute(
         f"INSERT INTO derived.{name_of(name)} ({taken}) SELECT {taken} FROM main.{name_of(name)} WHERE {fitting}",
         tuple(where.values()),

@@ -1,8 +1,9 @@
 """`Projections`: read-only SQLite files with some tables, columns and rows of a group, kept up to date beside it.
 
 A definition is `{KEY: {TABLE: {"columns": [...], "where": {COLUMN: VALUE}}}}`: the object KEY of the group's bucket
-gets the table's rows in which the columns have these values; all columns and rows where nothing else is said. Must not
-know: who may do so, how objects are stored.
+gets the table's rows in which the columns have these values; all columns and rows where nothing else is said. In place
+of a column, `"$reader": USER` stands for the rows that relationships let this user read. Must not know: who may define
+it, how objects are stored.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from dataplane.forks.answers import Limits, ask
 from dataplane.forks.nursery import Nursery
 from dataplane.metadata.personaldb.group_rows import Group, GroupRows, StoredEntry
 from dataplane.personaldb.entries import PROJECTION, Kind, object_name, read_statement
+from dataplane.personaldb.readers import Readers
 
 MAX_PROJECTIONS: Final = 20
 MAX_FILE_BYTES: Final = 64 << 20
@@ -57,7 +59,7 @@ class Projections:
     async def close(self) -> None:
         await self._nursery.close()
 
-    async def write(self, group: Group, definition: Definition, read: Read, write: Write) -> None:
+    async def write(self, group: Group, definition: Definition, readers: Readers, read: Read, write: Write) -> None:
         """All files, as the group is now. Raises `InvalidArgument`, and what `read` and `write` do."""
         entries = await self._entries(group)
         told = [(read_statement(entry.statement), entry.payload) for entry in entries]
@@ -73,7 +75,7 @@ class Projections:
         parts = [(statement.kind.value, statement.size) for statement, _ in told]
         size = sum(length for _, length in parts)
         for key, wanted in definition.items():
-            task = {"kind": PROJECTION, "parts": parts, "wanted": wanted}
+            task = {"kind": PROJECTION, "parts": parts, "wanted": wanted, "readers": readers.shared}
             answer = await ask(self._nursery, task, size, pieces(), limits=_LIMITS, most=MAX_FILE_BYTES)
             if answer[:1] != b"Y":
                 reason = answer[1:].decode(errors="replace") or (

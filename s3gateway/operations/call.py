@@ -5,7 +5,7 @@ Must not know: ASGI, how a request was authenticated, single operations.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 from dataplane.access.rules import PublicAccessBlock
@@ -122,6 +122,10 @@ class Call:
         """Checked, in one form; None takes it away."""
         text = None if document is None else document.decode()
         await self.directory.put_document(self.bucket, kind, text, name=name, actor=self.actor)
+
+    async def audit(self, action: str, after: Mapping[str, object]) -> None:
+        """Says in the audit trail what the caller has done to the address."""
+        await self.directory.audit(self.bucket, self.key, action, after, actor=self.actor)
 
     async def hold(self, count: int) -> None:
         """Takes so much of the worker's memory until the request is over. Raises `Overloaded`."""

@@ -11,7 +11,7 @@ import contextlib
 import hashlib
 import json
 import re
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncIterator, Sequence
 from typing import Any, Final
 
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
@@ -19,7 +19,7 @@ from dataplane.contracts import ObjectVersion
 from dataplane.errors import EntityTooLarge, InvalidArgument
 from dataplane.metadata.personaldb.group_rows import Group, StoredEntry
 from dataplane.personaldb.entries import MAX_INLINE_BYTES, MAX_PAYLOAD_BYTES, Kind, object_name
-from dataplane.personaldb.groups import Allow, Payload, Proposal, payload_of
+from dataplane.personaldb.groups import NotAllowed, Payload, Proposal, payload_of
 from dataplane.personaldb.heads import Heads
 from dataplane.personaldb.shared_group import Head
 from s3gateway.authorization.stages import Access
@@ -54,7 +54,9 @@ class GroupOfCall:
             raise EntityTooLarge(len(schema), MAX_INLINE_BYTES)
         call = self._call
         async with call.objects.room(call.bucket, size=len(schema)):
-            group = await self._dbs.create(call.bucket.id, call.key, schema, call.actor)
+            group, is_new = await self._dbs.create(call.bucket.id, call.key, schema, call.actor)
+        if is_new:
+            await call.audit("personaldb.create", {"id": group.uid})
         return await self._with_keys(group)
 
     async def head(self) -> Head:
@@ -79,11 +81,18 @@ class GroupOfCall:
         wanted = Proposal(_index("index", index), previous, kind, found, call.actor)
         is_new = index == group.head_index + 1  # who has lost an answer gets it from a full bucket too
         async with call.objects.room(call.bucket, size=len(found.inline or b"") if is_new else 0):
-            return await self._dbs.submit(group, wanted, _allowing(call))
+            try:
+                return await self._dbs.submit(group, wanted, _Rights(call))
+            except NotAllowed as reason:
+                raise S3Error("AccessDenied", f"Access Denied: {reason}") from None
 
     async def delete(self) -> None:
         """The files of its members stay as they are, and so do objects below its name."""
+        group = await self._find()
         await self._dbs.rows.delete(self._call.bucket.id, self._call.key)
+        await self._call.audit(
+            "personaldb.delete", {"id": group.uid, "entries": group.head_index, "hash": group.head_hash}
+        )
 
     async def _find(self) -> Group:
         return await self._dbs.rows.find(self._call.bucket.id, self._call.key)
@@ -123,19 +132,19 @@ async def delete_personal_db(call: Call) -> Response:
     return Response(204)
 
 
-def _allowing(call: Call) -> Allow:
-    """Who may write the group may change all of it; who may write `GROUP/TABLE` may change that table."""
+class _Rights:
+    """Who may write the group may change all of it; `GROUP/TABLE` stands for a table, `GROUP/TABLE/KEY` for a row."""
 
-    async def allow(tables: Collection[str] | None) -> None:
-        if await call.authorization.allows(_writing(call, call.key)):
-            return
-        for name in sorted(tables or ()):
-            if not await call.authorization.allows(_writing(call, f"{call.key}/{name}")):
-                raise S3Error("AccessDenied", f"Access Denied: you may not change the table {name!r}")
-        if tables is None:
-            raise S3Error("AccessDenied", "Access Denied: you may not change the schema")
+    def __init__(self, call: Call) -> None:
+        self._call = call
 
-    return allow
+    async def has_all(self) -> bool:
+        return await self._call.authorization.allows(_writing(self._call, self._call.key))
+
+    async def refused(self, names: Sequence[str]) -> list[str]:
+        call = self._call
+        allowed = await call.authorization.allows_each([_writing(call, f"{call.key}/{name}") for name in names])
+        return [name for name, may in zip(names, allowed, strict=True) if not may]
 
 
 def _writing(call: Call, key: str) -> Access:

@@ -25,6 +25,7 @@ async def put_personal_db_projections(call: Call) -> Response:
         await call.authorization.require(Access(OBJECT_WRITE, ("s3:PutObject",), call.bucket, key))
     group = await rows.find(call.bucket.id, call.key)
     await rows.projections.set(group.id, definition)
+    await call.audit("personaldb.project", {"files": sorted(definition)})
     return await _told(rows, group)
 
 

@@ -22,3 +22,6 @@ def test_a_bucket_with_a_group_is_not_empty(s3_node: S3Node, s3: Any, bucket: st
     assert app.raw("DELETE", f"/{bucket}/notes", "personaldb").status == 204
     assert app.raw("GET", f"/{bucket}/notes", "personaldb").status == 404
     s3.delete_bucket(Bucket=bucket)
+    deleted, created = (row for row in s3_node.manage("audit_list") if row["target"] == f"{bucket}/notes")
+    assert (created["action"], deleted["action"]) == ("personaldb.create", "personaldb.delete")
+    assert deleted["actor"].startswith("app:default/")

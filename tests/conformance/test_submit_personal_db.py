@@ -77,6 +77,33 @@ def test_who_may_write_one_table_changes_only_that(s3_node: S3Node, bucket: str,
     assert laptop.sql("SELECT * FROM wages") == []
 
 
+def test_who_may_write_some_rows_changes_only_those(s3_node: S3Node, bucket: str, tmp_path: Path) -> None:
+    laptop = Device(tmp_path / "laptop", s3_node.main)
+    laptop.sql("CREATE TABLE notes (owner TEXT, id INTEGER, text TEXT, PRIMARY KEY (owner, id))")
+    laptop.sql("INSERT INTO notes VALUES ('ann', 1, 'milk'), ('bob', 1, 'tea'), ('bob', 2, 'jam')")
+    laptop.anvil("create", "notes.db", "--group", f"{bucket}/notes")
+    app = s3_node.add_app(
+        "default", ("object:read", f"{bucket}/notes"), ("object:write", f"{bucket}/notes/notes/ann/*")
+    )
+    ann = Device(tmp_path / "ann", app)
+    ann.anvil("sync", "notes.db", "--group", f"{bucket}/notes")
+    ann.sql("INSERT INTO notes VALUES ('ann', 2, 'bread')")
+    ann.anvil("sync", "notes.db")
+    ann.sql("UPDATE notes SET text = upper(text) WHERE id = 1")
+    assert "nor its row 'notes/bob/1'. Nothing was taken" in ann.refusal("sync", "notes.db")
+    laptop.anvil("sync", "notes.db")
+    assert laptop.sql("SELECT text FROM notes ORDER BY owner, id") == [("milk",), ("bread",), ("tea",), ("jam",)]
+
+    name = next(row["app"] for row in s3_node.manage("credentials_list") if row["client_id"] == app.access_key)
+    s3_node.manage("buckets_set_relations", "--bucket", bucket, "--allow", "true")
+    s3_node.manage("relation_add", "--tenant-name", "default", f"object:{bucket}/notes/notes/bob/1#writer@user:{name}")
+    ann.anvil("sync", "notes.db")
+    ann.sql("DELETE FROM notes WHERE text = 'jam'")
+    assert "'notes/bob/2'" in ann.refusal("sync", "notes.db")
+    laptop.anvil("sync", "notes.db")
+    assert laptop.sql("SELECT text FROM notes ORDER BY owner, id") == [("MILK",), ("bread",), ("TEA",), ("jam",)]
+
+
 def test_entries_count_for_quotas(s3_node: S3Node, bucket: str, tmp_path: Path) -> None:
     app, laptop = s3_node.main, Device(tmp_path / "laptop", s3_node.main)
     laptop.sql(SCHEMA)

@@ -44,6 +44,8 @@ class PersonalDbGroupRow(models.Model):
     """Files that are derived from it, by their keys. None: it never had any."""
     projected_index = models.BigIntegerField(db_default=0)
     """The entry that these files are at."""
+    projected_readers = models.TextField(null=True)
+    """A hash of what relationships allowed their readers then."""
     projection_fault = models.TextField(null=True)
     """Why they could not be written."""
 

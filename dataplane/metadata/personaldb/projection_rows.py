@@ -20,7 +20,8 @@ SET = statement(
 )
 GET = statement(
     f"""
-    SELECT projections, projected_index, projection_fault FROM {PERSONALDB_GROUP} WHERE id = %(group_id)s::bigint
+    SELECT projections, projected_index, projection_fault, projected_readers FROM {PERSONALDB_GROUP}
+    WHERE id = %(group_id)s::bigint
     """
 )
 DUE = statement(
@@ -30,9 +31,17 @@ DUE = statement(
     ORDER BY id LIMIT {_AT_ONCE}
     """
 )
+WITH_READERS = statement(
+    f"""
+    SELECT id, bucket_id, name FROM {PERSONALDB_GROUP}
+    WHERE projections IS NOT NULL AND projected_readers IS NOT NULL AND bucket_id IS NOT NULL AND id > %(after)s::bigint
+    ORDER BY id LIMIT %(limit)s::bigint
+    """
+)
 REACH = statement(
     f"""
-    UPDATE {PERSONALDB_GROUP} SET projected_index = %(index)s::bigint, projection_fault = %(fault)s::text
+    UPDATE {PERSONALDB_GROUP}
+    SET projected_index = %(index)s::bigint, projection_fault = %(fault)s::text, projected_readers = %(readers)s::text
     WHERE id = %(group_id)s::bigint AND projections = %(definition)s::text::jsonb
     """
 )
@@ -49,6 +58,8 @@ class Projected:
     index: int
     """The entry that the files are at; 0 until they are written."""
     fault: str | None = None
+    readers: str | None = None
+    """Fingerprint of what relationships allowed their readers; None where they have none."""
 
 
 class ProjectionRows:
@@ -60,18 +71,23 @@ class ProjectionRows:
         await self._pool.execute(SET, {"group_id": group_id, "definition": text})
 
     async def get(self, group_id: int) -> Projected:
-        for definition, index, fault in await self._pool.read(GET, {"group_id": group_id}):
-            return Projected(definition or {}, index, fault)
+        for definition, index, fault, readers in await self._pool.read(GET, {"group_id": group_id}):
+            return Projected(definition or {}, index, fault, readers)
         return Projected({}, 0)
 
     async def due(self) -> list[tuple[int, str]]:
         """Groups whose files are behind, as bucket and name."""
         return [(bucket_id, name) for bucket_id, name in await self._pool.read(DUE, {})]
 
+    async def with_readers(self, after: int, limit: int) -> list[tuple[int, int, str]]:
+        """Groups whose files depend on relationships, as id, bucket and name."""
+        rows = await self._pool.read(WITH_READERS, {"after": after, "limit": limit})
+        return [(number, bucket_id, name) for number, bucket_id, name in rows]
+
     async def reach(self, group_id: int, projected: Projected) -> None:
         """Unless the definition is another one by now."""
         given = {"definition": json.dumps(projected.definition), "index": projected.index, "fault": projected.fault}
-        await self._pool.execute(REACH, {"group_id": group_id, **given})
+        await self._pool.execute(REACH, {"group_id": group_id, "readers": projected.readers, **given})
 
     async def first_missing(self, group_id: int, index: int) -> str | None:
         """The statement of the first entry that the files lack."""

@@ -151,6 +151,11 @@ class MemoryDirectory:
         changed = self.buckets[bucket.name] = replace(bucket, object_lock=True)
         return changed
 
+    async def audit(
+        self, bucket: BucketRecord, key: str, action: str, after: Mapping[str, object], *, actor: str
+    ) -> None:
+        self.actors.append(actor)
+
     async def document(self, bucket: BucketRecord, kind: DocumentKind) -> str | None:
         return self.documents.get((bucket.id, kind, ""))
 

@@ -1,0 +1,65 @@
+"""The rows of a group that relationships let the readers of its projections read. Must not know: SQLite."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from typing import Any, Final
+
+from dataplane.authz.bucket_schema import FOLDER, OBJECT, name_of, object_id, things_above
+from dataplane.authz.port import HeldPermissions
+from dataplane.authz.relationship import Subject
+from dataplane.contracts import BucketRecord, DocumentKind
+from dataplane.errors import OverLimit
+from dataplane.personaldb.entries import READER, sha256
+from dataplane.personaldb.row_names import MAX_ROWS
+
+_READ: Final = "read"
+
+
+@dataclass(frozen=True, slots=True)
+class Readers:
+    shared: dict[str, tuple[list[str], list[str]]]
+    """Folders and rows of each, as `Shared` has them. Where there is a fault, a reader has none."""
+    fault: str | None = None
+
+    @property
+    def fingerprint(self) -> str | None:
+        """None where there are no readers."""
+        return sha256(json.dumps([self.shared, self.fault])) if self.shared else None
+
+
+async def find_readers(
+    permissions: HeldPermissions, bucket: BucketRecord, group: str, definition: dict[str, Any]
+) -> Readers:
+    wheres = (wanted.get("where", {}) for tables in definition.values() for wanted in tables.values())
+    shared: dict[str, tuple[list[str], list[str]]] = {}
+    fault = None
+    for name in sorted({str(where[READER]) for where in wheres if READER in where}):
+        shared[name] = ([], [])
+        if DocumentKind.RELATIONS not in bucket.documents:
+            fault = (
+                f"{READER} needs relationships: anvil admin buckets set-relations --bucket {bucket.name} --allow true"
+            )
+            continue
+        try:
+            shared[name] = await _shared(permissions, bucket, group, Subject("user", object_id(name)))
+        except OverLimit:
+            fault = f"{name!r} may read more than {MAX_ROWS:,} single rows and folders, and gets none: share folders"
+    return Readers(shared, fault)
+
+
+async def _shared(
+    permissions: HeldPermissions, bucket: BucketRecord, group: str, reader: Subject
+) -> tuple[list[str], list[str]]:
+    if any(await permissions.held(bucket.tenant_id, reader, things_above(bucket.name, f"{group}/"), (_READ,))):
+        return [""], []
+    start = object_id(f"{bucket.name}/{group}/")
+    things = await permissions.things_with(
+        bucket.tenant_id, reader, _READ, types=(FOLDER, OBJECT), id_prefix=start, limit=MAX_ROWS
+    )
+    named = [(thing.type, name) for thing in things if (name := name_of(thing.id[len(start) :])) is not None]
+    return (
+        sorted(f"{name}/" for kind, name in named if kind == FOLDER),
+        sorted(name for kind, name in named if kind == OBJECT),
+    )
