@@ -136,8 +136,9 @@ class BucketNotEmpty(Conflict):
 
 
 class NoTextIndex(Conflict):
-    def __init__(self, bucket: str) -> None:
-        super().__init__(f"The bucket {bucket!r} has no text index; `anvil index create s3://{bucket}` makes one.")
+    def __init__(self, bucket: str, *, has_fields: bool = False) -> None:
+        how = " without --fields-only" if has_fields else ""
+        super().__init__(f"The bucket {bucket!r} has no text index; `anvil index create s3://{bucket}`{how} makes one.")
         self.bucket = bucket
 
 

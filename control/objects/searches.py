@@ -47,6 +47,7 @@ class IndexState:
     """It holds objects whose keys begin and end so."""
     failed: Mapping[str, str]
     """Some of those without words, and why."""
+    fields_only: bool
 
 
 def search(
@@ -76,7 +77,12 @@ def index_of(objects: BucketObjects) -> IndexState | None:
         raise
     is_ready = found["state"] == "ready"
     return IndexState(
-        is_ready, not is_ready or found["rebuilding"], found["prefix"], found["suffix"], dict(found["failed"])
+        is_ready,
+        not is_ready or found["rebuilding"],
+        found["prefix"],
+        found["suffix"],
+        dict(found["failed"]),
+        found.get("fields_only", False),
     )
 
 

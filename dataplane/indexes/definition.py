@@ -12,7 +12,7 @@ from dataplane.indexes.filters import MAX_NAME, is_storable
 from dataplane.indexes.object_fields import OWN
 
 _MAX_CHARACTERS: Final = 1_024
-_MEMBERS: Final = ("prefix", "suffix", "fields")
+_MEMBERS: Final = ("prefix", "suffix", "fields", "fields_only")
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,12 +23,19 @@ class IndexDefinition:
     suffix: str = ""
     fields: Mapping[str, FieldKind] = field(default_factory=dict)
     """The place of a field in here is its place in the index."""
+    fields_only: bool = False
+    """No object is read, and no words can be searched."""
 
     def holds(self, key: str) -> bool:
         return key.startswith(self.prefix) and key.endswith(self.suffix)
 
+    def reads(self, key: str) -> bool:
+        """Whether it wants the words of this object."""
+        return not self.fields_only and self.holds(key)
+
     def document(self) -> dict[str, Any]:
-        return {"prefix": self.prefix, "suffix": self.suffix, "fields": dict(self.fields)}
+        document = {"prefix": self.prefix, "suffix": self.suffix, "fields": dict(self.fields)}
+        return {**document, "fields_only": True} if self.fields_only else document
 
 
 def parse_definition(document: object) -> IndexDefinition:
@@ -38,10 +45,15 @@ def parse_definition(document: object) -> IndexDefinition:
     for name, value in document.items():
         if name not in _MEMBERS:
             raise InvalidArgument("body", str(name)[:64], f"an index has {', '.join(_MEMBERS)}")
-        if name != "fields" and (not isinstance(value, str) or "\0" in value or len(value) > _MAX_CHARACTERS):
+        if name in ("prefix", "suffix") and (
+            not isinstance(value, str) or "\0" in value or len(value) > _MAX_CHARACTERS
+        ):
             raise InvalidArgument(name, str(value)[:64], f"it must be a text of at most {_MAX_CHARACTERS} characters")
     fields = _fields(document.get("fields", {}))
-    return IndexDefinition(document.get("prefix", ""), document.get("suffix", ""), fields)
+    fields_only = document.get("fields_only", False)
+    if not isinstance(fields_only, bool) or (fields_only and not fields):
+        raise InvalidArgument("fields_only", str(fields_only)[:64], "it is false, or true for an index that has fields")
+    return IndexDefinition(document.get("prefix", ""), document.get("suffix", ""), fields, fields_only)
 
 
 def _fields(given: object) -> dict[str, FieldKind]:

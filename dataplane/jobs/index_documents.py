@@ -131,7 +131,8 @@ class IndexDocuments:
     async def _walk(self, lease: HeldLease, index: TextIndex) -> None:
         """Some pages of a generation that is being built. What changes meanwhile comes by the journal."""
         search = RowSearch(self._pool, index.bucket_id, EVERYTHING, suffix=index.definition.suffix)
-        next_of = partial(search.stretch, limit=WALKED_AT_ONCE, content_bytes=BYTES_AT_ONCE)
+        content_bytes = 0 if index.definition.fields_only else BYTES_AT_ONCE
+        next_of = partial(search.stretch, limit=WALKED_AT_ONCE, content_bytes=content_bytes)
         keys = KeyRange.below(index.definition.prefix).rest(index.reached)
         if not index.reached:
             await self._words.start(index)
@@ -167,7 +168,7 @@ class IndexDocuments:
                 await write_under(self._pool, lease, add, what="a text index")
             return following
 
-        waiting = _portions([each for each in found if may_have_text(each)])
+        waiting = _portions([] if index.definition.fields_only else [each for each in found if may_have_text(each)])
         builders = [asyncio.create_task(self._build(lease, index, waiting)) for _ in range(WRITERS)]
         beside = asyncio.create_task(next_and_fields())
         try:
@@ -194,7 +195,7 @@ class IndexDocuments:
     ) -> AsyncIterator[Batch]:
         """What the objects of these keys are now, as much at a time as may be in memory."""
         wanted = [Lookup(bucket_id, key) for bucket_id, some in keys.items() for key in some]
-        held = [each for each in wanted if indexes[each.bucket_id].definition.holds(each.key)]
+        held = [each for each in wanted if indexes[each.bucket_id].definition.reads(each.key)]
         found = await current_batch(self._pool, held) if held else []
         there = [version for version in found if version is not None and not version.delete_marker]
         batch: defaultdict[int, Changes] = defaultdict(lambda: Changes([], []))

@@ -118,6 +118,13 @@ class Searches:
             raise NoTextIndex(bucket.name)
         return index
 
+    async def text_index(self, bucket: BucketRecord) -> TextIndex:
+        """Raises `NoTextIndex`, also where it has only fields."""
+        index = await self.index(bucket)
+        if index.definition.fields_only:
+            raise NoTextIndex(bucket.name, has_fields=True)
+        return index
+
     async def failures(self, index: TextIndex, may_read: MayRead) -> dict[str, str]:
         """The first documents of the index that have no words, and why; those that the caller may read."""
         rows = RowSearch(self._reads, index.bucket_id, EVERYTHING)
@@ -138,7 +145,7 @@ class Searches:
         is_fresh = query.fresh or query.after is not None
         if is_fresh:
             await self.fence.wait(None if query.fresh else query.after)
-        index = await self.index(bucket)
+        index = await (self.index if query.text is None else self.text_index)(bucket)
         if is_fresh:
             index = await self.fence.whole(index)
         if not index.generation:

@@ -31,7 +31,7 @@ class SemanticSearches:
 
     async def search(self, searches: Searches, bucket: BucketRecord, text: str) -> HybridSearch:
         """Raises `NoTextIndex`, `IndexNotReady`, `InvalidArgument`."""
-        index = await searches.index(bucket)
+        index = await searches.text_index(bucket)
         vectors = await self._vectors.of(index)
         if vectors is None:
             raise IndexNotReady(

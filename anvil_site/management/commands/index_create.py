@@ -28,10 +28,13 @@ class Command(AnvilCommand):
             help="a tag, metadata, size or modified by which results can be ordered; text (default), number, date or "
             "boolean; up to 16",
         )
+        parser.add_argument("--fields-only", action="store_true", help="no words: quicker and smaller")
 
     def handle(self, *_: Any, **given: Any) -> None:
         bucket, prefix = bucket_and_prefix(given["target"])
         definition = {"prefix": prefix, "suffix": given["suffix"], "fields": dict(map(_field, given["fields"]))}
+        if given["fields_only"]:
+            definition["fields_only"] = True
         ask(caller_of_environment(), "PUT", bucket, {"searchIndex": ""}, definition)
         self.stdout.write(f"The index is being built; `anvil index show s3://{bucket}` says when it is ready.")
 

@@ -81,14 +81,21 @@ class Indexes:
         self._session = session
 
     def create(
-        self, bucket: str, *, prefix: str = "", suffix: str = "", fields: Mapping[str, str] | None = None
+        self,
+        bucket: str,
+        *,
+        prefix: str = "",
+        suffix: str = "",
+        fields: Mapping[str, str] | None = None,
+        fields_only: bool = False,
     ) -> IndexInfo:
         """Begins to build it, or to build it again, and returns at once.
 
         `prefix`, `suffix`: only such keys.
         `fields`: to order results by, as in `{"created": "date"}`; also `text`, `number` and `boolean`.
+        `fields_only`: no words, which is quicker and smaller.
         """
-        return completed(searches.create_index(self._session, bucket, prefix, suffix, fields))
+        return completed(searches.create_index(self._session, bucket, prefix, suffix, fields, fields_only=fields_only))
 
     def get(self, bucket: str) -> IndexInfo:
         """Raises `NotFound`."""
@@ -174,14 +181,21 @@ class AsyncIndexes:
         self._session = session
 
     async def create(
-        self, bucket: str, *, prefix: str = "", suffix: str = "", fields: Mapping[str, str] | None = None
+        self,
+        bucket: str,
+        *,
+        prefix: str = "",
+        suffix: str = "",
+        fields: Mapping[str, str] | None = None,
+        fields_only: bool = False,
     ) -> IndexInfo:
         """Begins to build it, or to build it again, and returns at once.
 
         `prefix`, `suffix`: only such keys.
         `fields`: to order results by, as in `{"created": "date"}`; also `text`, `number` and `boolean`.
+        `fields_only`: no words, which is quicker and smaller.
         """
-        return await searches.create_index(self._session, bucket, prefix, suffix, fields)
+        return await searches.create_index(self._session, bucket, prefix, suffix, fields, fields_only=fields_only)
 
     async def get(self, bucket: str) -> IndexInfo:
         """Raises `NotFound`."""

@@ -153,6 +153,8 @@ class IndexInfo:
     """By which results can be ordered, with their types."""
     failed: Mapping[str, str] = field(default_factory=dict)
     """Keys of some documents without words, and why. Listings leave it out."""
+    fields_only: bool = False
+    """Whether it has no words."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -46,7 +46,10 @@ ANY = statement(
 
 UNFINISHED = statement(f"SELECT EXISTS (SELECT FROM {TEXT_INDEX} WHERE building IS NOT NULL)")
 
-# What is there goes on answering searches until the new generation is complete.
+_FIELDS_ONLY: Final = {"fields": "only"}
+"""In the stored definition. Versions that know nothing of it refuse any other new member, and overlook this one."""
+
+# What is there goes on answering searches until the new generation is complete, unless it lacks the words.
 PUT = statement(
     f"""
     INSERT INTO {TEXT_INDEX} AS t (bucket_id, owner, definition, fields, fields_since, building)
@@ -55,6 +58,8 @@ PUT = statement(
         owner = excluded.owner, definition = excluded.definition, fields = excluded.fields,
         fields_since = CASE WHEN t.fields = excluded.fields THEN t.fields_since
             ELSE greatest(t.generation, t.building) + 1 END,
+        generation = CASE WHEN t.definition ? 'fields' AND NOT excluded.definition ? 'fields' THEN 0
+            ELSE t.generation END,
         building = greatest(t.generation, t.building) + 1, reached = ''
     """
 )
@@ -192,12 +197,12 @@ class IndexRows:
 
     async def put(self, bucket: BucketRecord, definition: IndexDefinition) -> None:
         """Makes the index, or makes it anew by another definition."""
-        document = definition.document()
+        document = {"prefix": definition.prefix, "suffix": definition.suffix}
         parameters = {
             "bucket_id": bucket.id,
             "owner": bucket.tenant_name,
-            "fields": json.dumps([*document.pop("fields").items()]),
-            "definition": json.dumps(document),
+            "fields": json.dumps([*definition.fields.items()]),
+            "definition": json.dumps(document | _FIELDS_ONLY if definition.fields_only else document),
         }
         await self._pool.execute(PUT, parameters)
 
@@ -252,5 +257,5 @@ class IndexRows:
 
 def _read(row: Sequence[Any]) -> TextIndex:
     index_id, bucket_id, created, document, generation, building, reached, owner, fields, *since = row
-    definition = parse_definition({**document, "fields": dict(fields)})
+    definition = parse_definition({**document, "fields": dict(fields), "fields_only": "fields" in document})
     return TextIndex(index_id, bucket_id, created, definition, generation, building, reached, owner, *since)

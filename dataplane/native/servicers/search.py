@@ -65,7 +65,12 @@ class SearchServicer(search_pb2_grpc.SearchServiceServicer):
 
     async def CreateIndex(self, request: messages.CreateIndexRequest, context: Any) -> messages.Index:
         definition = parse_definition(
-            {"prefix": request.prefix, "suffix": request.suffix, "fields": dict(request.fields)}
+            {
+                "prefix": request.prefix,
+                "suffix": request.suffix,
+                "fields": dict(request.fields),
+                "fields_only": request.fields_only,
+            }
         )
         caller = await self._callers.caller(context)
         async with self._authorizer.admit(Wanted(caller, "PutSearchIndex", request.bucket)) as admitted:
@@ -126,6 +131,7 @@ def _message(bucket: BucketRecord, index: TextIndex) -> messages.Index:
         ready=bool(index.generation),
         building=bool(index.building),
         fields=definition.fields,
+        fields_only=definition.fields_only,
     )
     message.created_at.FromDatetime(index.created)
     return message

@@ -9,7 +9,7 @@ import pytest
 
 from dataplane.access.policy.scope import KeyScope
 from dataplane.contracts import BucketRecord, DeleteItem, ObjectAttributes, ObjectVersion
-from dataplane.errors import IndexNotReady, ObjectDamaged
+from dataplane.errors import IndexNotReady, NoTextIndex, ObjectDamaged
 from dataplane.indexes.definition import FieldKind, IndexDefinition
 from dataplane.indexes.filters import EVERYTHING
 from dataplane.jobs import index_documents
@@ -194,6 +194,26 @@ async def test_a_fresh_search_waits_until_lost_changes_are_indexed(
     late = asyncio.create_task(page(store, bucket, text="txt", fresh=True))
     await build(store, regional_url, Objects())
     assert [hit.key for hit in (await late).hits] == ["one.txt", "two.txt"]
+
+
+async def test_an_index_of_fields_reads_no_object(store: MetadataStore, regional_url: str) -> None:
+    bucket, objects, fields = make_bucket(regional_url), Objects(), {"modified": FieldKind.DATE}
+    indexes = Searches(store.pool, "s").indexes
+    await store.put(bucket, make_inline(bucket, "one.txt"))
+    await indexes.put(bucket, IndexDefinition(fields=fields, fields_only=True))
+    await build(store, regional_url, objects)
+    await store.put(bucket, make_inline(bucket, "later.txt"))
+    await build(store, regional_url, objects)
+    assert [hit.key for hit in (await page(store, bucket, order_by="modified")).hits] == ["one.txt", "later.txt"]
+    assert objects.asked == []
+    with pytest.raises(NoTextIndex, match="without --fields-only"):
+        await found(store, bucket, "txt")
+
+    await indexes.put(bucket, IndexDefinition(fields=fields))
+    with pytest.raises(IndexNotReady):  # the former generation would say that nothing has the word
+        await found(store, bucket, "txt")
+    await build(store, regional_url, objects)
+    assert sorted(await found(store, bucket, "txt")) == ["later.txt", "one.txt"]
 
 
 @pytest.mark.parametrize("key", ["one.txt", "photo.raw"])

@@ -170,6 +170,7 @@ def test_documents_are_found(client: Client, node: Node, monkeypatch: pytest.Mon
         assert [hit.key for hit in reader.search("docs", "late")] == ["open/1.txt"]
         with pytest.raises(PermissionDenied):
             reader.indexes.delete("docs")
+    assert client.indexes.create("docs", fields={"pages": "number"}, fields_only=True).fields_only
     client.indexes.delete("docs")
     with pytest.raises(NotFound):
         client.indexes.get("docs")

@@ -52,7 +52,7 @@ def measure(node: RunningNode, target: Target, count: int, questions: int, direc
     memory = NodeMemory(node.pid)
     memory.reset()
     step(target, f"{count:,} objects are stored", count, lambda: send_all(node, BUCKET, archives))
-    step(target, "and indexed", count, lambda: make_index(target, BUCKET, fields=FIELDS))
+    step(target, "and indexed", count, lambda: make_index(target, BUCKET, fields=FIELDS, fields_only=True))
     print(f"largest processes: {', '.join(f'{name} {mib:.0f} MiB' for name, mib in memory.peaks_mib().items())}")
     print(f"{target.cost(memory=True).pss_mib:.0f} MiB in all\n\n{count:,} objects, {load_average()}\n\n{HEADING}")
     chance = random.Random(1)
@@ -71,3 +71,4 @@ def measure(node: RunningNode, target: Target, count: int, questions: int, direc
     ask("four conditions, 4 objects by their keys", target, asked, questions)
     ask("the newest 4", target, lambda: asked(order_by="published", descending=True), questions)
     ask("the 50 of the highest score", target, lambda: asked(order_by="score", descending=True, limit=50), questions)
+    step(target, "indexed again with their words", count, lambda: make_index(target, BUCKET, fields=FIELDS))

@@ -76,6 +76,7 @@ def index_info(message: pb.Index) -> IndexInfo:
         building=message.building,
         fields=dict(message.fields),
         failed={each.key: each.reason for each in message.failed},
+        fields_only=message.fields_only,
     )
 
 

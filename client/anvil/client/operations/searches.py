@@ -60,9 +60,9 @@ async def count(session: Session, request: pb.SearchRequest) -> dict[str, dict[s
 
 
 async def create_index(
-    session: Session, bucket: str, prefix: str, suffix: str, fields: Mapping[str, str] | None
+    session: Session, bucket: str, prefix: str, suffix: str, fields: Mapping[str, str] | None, *, fields_only: bool
 ) -> IndexInfo:
-    request = pb.CreateIndexRequest(bucket=bucket, prefix=prefix, suffix=suffix, fields=fields)
+    request = pb.CreateIndexRequest(bucket=bucket, prefix=prefix, suffix=suffix, fields=fields, fields_only=fields_only)
     return index_info(await session.call(CREATE_INDEX, request))
 
 

@@ -101,7 +101,7 @@ class Hit(_message.Message):
     def __init__(self, object: _Optional[_Union[_objects_pb2.Object, _Mapping]] = ..., tags: _Optional[_Mapping[str, str]] = ..., snippet: _Optional[str] = ...) -> None: ...
 
 class Index(_message.Message):
-    __slots__ = ("bucket", "prefix", "suffix", "created_at", "ready", "building", "failed", "fields")
+    __slots__ = ("bucket", "prefix", "suffix", "created_at", "ready", "building", "failed", "fields", "fields_only")
     class FieldsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -117,6 +117,7 @@ class Index(_message.Message):
     BUILDING_FIELD_NUMBER: _ClassVar[int]
     FAILED_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_ONLY_FIELD_NUMBER: _ClassVar[int]
     bucket: str
     prefix: str
     suffix: str
@@ -125,7 +126,8 @@ class Index(_message.Message):
     building: bool
     failed: _containers.RepeatedCompositeFieldContainer[FailedDocument]
     fields: _containers.ScalarMap[str, str]
-    def __init__(self, bucket: _Optional[str] = ..., prefix: _Optional[str] = ..., suffix: _Optional[str] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., ready: _Optional[bool] = ..., building: _Optional[bool] = ..., failed: _Optional[_Iterable[_Union[FailedDocument, _Mapping]]] = ..., fields: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    fields_only: bool
+    def __init__(self, bucket: _Optional[str] = ..., prefix: _Optional[str] = ..., suffix: _Optional[str] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., ready: _Optional[bool] = ..., building: _Optional[bool] = ..., failed: _Optional[_Iterable[_Union[FailedDocument, _Mapping]]] = ..., fields: _Optional[_Mapping[str, str]] = ..., fields_only: _Optional[bool] = ...) -> None: ...
 
 class FailedDocument(_message.Message):
     __slots__ = ("key", "reason")
@@ -136,7 +138,7 @@ class FailedDocument(_message.Message):
     def __init__(self, key: _Optional[str] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class CreateIndexRequest(_message.Message):
-    __slots__ = ("bucket", "prefix", "suffix", "fields")
+    __slots__ = ("bucket", "prefix", "suffix", "fields", "fields_only")
     class FieldsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -148,11 +150,13 @@ class CreateIndexRequest(_message.Message):
     PREFIX_FIELD_NUMBER: _ClassVar[int]
     SUFFIX_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
+    FIELDS_ONLY_FIELD_NUMBER: _ClassVar[int]
     bucket: str
     prefix: str
     suffix: str
     fields: _containers.ScalarMap[str, str]
-    def __init__(self, bucket: _Optional[str] = ..., prefix: _Optional[str] = ..., suffix: _Optional[str] = ..., fields: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    fields_only: bool
+    def __init__(self, bucket: _Optional[str] = ..., prefix: _Optional[str] = ..., suffix: _Optional[str] = ..., fields: _Optional[_Mapping[str, str]] = ..., fields_only: _Optional[bool] = ...) -> None: ...
 
 class GetIndexRequest(_message.Message):
     __slots__ = ("bucket",)
