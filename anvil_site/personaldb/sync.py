@@ -14,6 +14,7 @@ from typing import Final
 import apsw
 
 from anvil_site.personaldb.agreed import AgreedCopy, beside, make_agreed_copy, make_durable, make_live_file, snapshot_of
+from anvil_site.personaldb.checking import check_following
 from anvil_site.personaldb.group import Group, Head, Received
 from anvil_site.personaldb.merge import Conflict, Policy
 from anvil_site.personaldb.restore import Moment, bring_back, write_former
@@ -26,8 +27,6 @@ from dataplane.personaldb.entries import (
     MAX_PAYLOAD_BYTES,
     BadEntry,
     Kind,
-    check_entry,
-    check_payload,
     read_statement,
     sha256,
 )
@@ -189,18 +188,7 @@ class SharedFile:
     def _check(self, head: Head, entries: Sequence[Received], index: int, previous: str) -> None:
         """Raises `CommandFailed` unless they follow, certified."""
         try:
-            for number, entry in enumerate(entries, index + 1):
-                statement = check_entry(
-                    entry.statement,
-                    entry.signature,
-                    head.keys,
-                    group=head.group,
-                    index=number,
-                    previous=previous,
-                )
-                if entry.payload or statement.kind is not Kind.SNAPSHOT:
-                    check_payload(statement, entry.payload)
-                previous = sha256(entry.statement)
+            check_following(head, entries, index, previous)
         except BadEntry as error:
             raise CommandFailed(f"{self._group.name}: {error}. Nothing was changed") from error
 

@@ -1,0 +1,35 @@
+"""Whether entries that a node sent are those that were agreed. Must not know: files."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from typing import Final
+
+from anvil_site.personaldb.group import Head, Received
+from dataplane.personaldb.entries import Kind, check_entry, check_payload, sha256
+
+AT_ONCE: Final = 50
+"""Entries of one thread. Their signatures are a third of what catching up costs, and leave the interpreter free."""
+_MOST_THREADS: Final = 4
+
+
+def check_following(head: Head, entries: Sequence[Received], index: int, previous: str) -> None:
+    """Raises `BadEntry` for the first that does not follow entry `index`, whose hash is `previous`, certified."""
+
+    def check_from(start: int) -> None:
+        before = sha256(entries[start - 1].statement) if start else previous
+        for number, entry in enumerate(entries[start : start + AT_ONCE], index + start + 1):
+            statement = check_entry(
+                entry.statement, entry.signature, head.keys, group=head.group, index=number, previous=before
+            )
+            if entry.payload or statement.kind is not Kind.SNAPSHOT:
+                check_payload(statement, entry.payload)
+            before = sha256(entry.statement)
+
+    if len(entries) <= AT_ONCE:
+        check_from(0)
+        return
+    with ThreadPoolExecutor(min(os.cpu_count() or 1, _MOST_THREADS)) as threads:
+        list(threads.map(check_from, range(0, len(entries), AT_ONCE)))
