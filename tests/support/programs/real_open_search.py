@@ -49,10 +49,12 @@ def real_open_search(home: Path) -> Iterator[str]:
             for path in (directory, *directory.rglob("*")):
                 shutil.chown(path, user)
         output, ports = directory / "output", own / "logs" / "http.ports"
+        # make hands on the installation's OPENSEARCH_HOME, which the start script would prefer to its own place.
+        options = {"OPENSEARCH_HOME": str(own), "OPENSEARCH_JAVA_OPTS": JAVA_OPTIONS, "OPENSEARCH_TMPDIR": made}
         with output.open("wb") as log:
             process = subprocess.Popen(
                 [own / "bin" / "opensearch", *(f"-E{name}={value}" for name, value in SETTINGS.items())],
-                env={**os.environ, "OPENSEARCH_JAVA_OPTS": JAVA_OPTIONS, "OPENSEARCH_TMPDIR": made},
+                env=os.environ | options,
                 user=user,
                 cwd=own,
                 stdout=log,
