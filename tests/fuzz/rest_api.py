@@ -33,6 +33,8 @@ CHECKS = (
 )
 OUR_OWN = "/token/|/set-password/"
 """Would end the session, or be slowed down as who guesses passwords is."""
+ANY_USER = r"/users/\{"
+"""schemathesis takes names from listings, and would lock itself out: only the second run, which says whom, has it."""
 POLICY = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}]}
 TRUST = {
     "Version": "2012-10-17",
@@ -106,18 +108,22 @@ def main() -> int:
         run = ["run", str(document), "--url", api.removesuffix("/api/v1")]
         run += ["--header", f"Authorization: Token {token}", "--request-timeout", "60"]
         run += ["--phases", "examples,coverage,fuzzing", "--checks", ",".join(CHECKS)]
-        run += ["--exclude-path-regex", OUR_OWN, "--max-examples", str(given.examples), "--seed", str(given.seed)]
+        run += ["--max-examples", str(given.examples), "--seed", str(given.seed)]
         program, failed = str(given.program.resolve()), 0
         # The first request loads the console, which takes a busy machine long.
         with httpx.Client(base_url=api, headers=signed_in, timeout=300) as client:
             schema = client.get("schema/", params={"format": "json"}).raise_for_status().json()
             document.write_text(json.dumps(schema))
             if given.only != "existing":
-                failed |= subprocess.run([program, *run], cwd=scratch, check=False).returncode
+                command = [program, *run, "--exclude-path-regex", f"{OUR_OWN}|{ANY_USER}"]
+                failed |= subprocess.run(command, cwd=scratch, check=False).returncode
             if given.only != "made-up":
                 configuration.write_text("\n".join(existing(client, schema["paths"], f"{node.url}/nowhere")))
                 command = [program, "--config-file", str(configuration), *run, "--include-path-regex", r"\{"]
+                command += ["--exclude-path-regex", OUR_OWN]
                 failed |= subprocess.run(command, cwd=scratch, check=False).returncode
+            if client.get("tenants/").is_error:
+                raise SystemExit("the run has locked itself out, and asked the rest in vain")
         return failed
 
 
