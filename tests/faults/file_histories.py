@@ -161,13 +161,23 @@ def live_through(seed: int, folder: Path) -> Counter[str]:
             except AnswerLost:
                 seen["lost answers"] += 1
         group.loss = 0.0
-        for person in people * 2:
-            person.sync()
+        _sync_to_the_end(people, group)
         people.append(Person(folder / "late", group, chance))
         people[-1].sync()
     _judge(people, written - deleted, len(group.log))
     seen["entries"] = len(group.log)
     return seen
+
+
+def _sync_to_the_end(people: list[Person], group: MemoryGroup) -> None:
+    """Mostly in two rounds. A request that seemed lost may arrive in the first, and its author undo it in the next."""
+    for _ in range(4):
+        before = len(group.log)
+        for person in people:
+            person.sync()
+        if len(group.log) == before:
+            return
+    raise AssertionError("somebody has always something to send")
 
 
 def _judge(people: list[Person], kept: set[str], last: int) -> None:

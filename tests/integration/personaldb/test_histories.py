@@ -11,6 +11,6 @@ pytest.importorskip("apsw")
 from tests.faults.file_histories import live_through
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", [*range(40), 8501])
 def test_all_files_end_equal_and_no_note_is_lost(seed: int, tmp_path: Path) -> None:
     live_through(seed, tmp_path)
