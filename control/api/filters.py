@@ -7,6 +7,7 @@ joins.
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from typing import Any
 
 from django_filters import BooleanFilter
@@ -33,6 +34,16 @@ class StrictFilterBackend(DjangoFilterBackend):  # type: ignore[misc]
             made.base_filters = {PUBLIC_NAMES.get(name, name): each for name, each in made.base_filters.items()}
         return made
 
+    def get_filterset(self, request: Request, queryset: Any, view: Any) -> Any:
+        """With its times in UTC: PostgreSQL refuses zones that Python takes."""
+        made = super().get_filterset(request, queryset, view)
+        if made is not None and made.is_valid():
+            given = made.form.cleaned_data
+            for name, value in given.items():
+                if isinstance(value, datetime):
+                    given[name] = _in_utc(name, value)
+        return made
+
     def filter_queryset(self, request: Request, queryset: Any, view: Any) -> Any:
         if view.action == "list":
             self._refuse_unclear(request, queryset, view)
@@ -54,3 +65,10 @@ class StrictFilterBackend(DjangoFilterBackend):  # type: ignore[misc]
                 refused[name] = [f"{given!r} is neither true nor false."]
         if refused:
             raise ValidationError(refused)
+
+
+def _in_utc(name: str, moment: datetime) -> datetime:
+    try:
+        return moment.astimezone(UTC)
+    except OverflowError:
+        raise ValidationError({name: [f"{moment.isoformat()} is not within the years 1 to 9999 in UTC."]}) from None

@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Any, Final
 
 from dataplane.authz import ITSELF
@@ -159,8 +159,9 @@ def _moment(text: str | None) -> datetime | None:
         return None
     try:
         moment = datetime.fromisoformat(text)
-    except ValueError as error:
+        in_utc = moment.astimezone(UTC)  # PostgreSQL refuses zones that Python takes
+    except (OverflowError, ValueError) as error:
         raise InvalidArgument("expiration", text[:64], "write it like 2030-01-31T12:00:00Z") from error
     if moment.tzinfo is None:
         raise InvalidArgument("expiration", text[:64], "it needs a time zone: add Z for UTC")
-    return moment
+    return in_utc

@@ -126,8 +126,8 @@ def _size(condition: Condition, value: Scalar) -> Decimal:
 def _moment(condition: Condition, value: Scalar) -> datetime:
     try:
         moment = datetime.fromisoformat(value if isinstance(value, str) else "")
-        return moment if moment.tzinfo else moment.replace(tzinfo=UTC)
-    except ValueError:
+        return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
+    except (OverflowError, ValueError):
         raise _refused(condition, "it must be a date or time, as 2026-01-31 or 2026-01-31T12:00:00Z") from None
 
 

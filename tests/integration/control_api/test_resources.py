@@ -144,6 +144,13 @@ def test_every_write_leaves_an_audit_row_with_actor_reason_and_request_id(client
     assert entry["after"]["name"] == "acme"
 
 
+def test_a_time_in_a_filter_may_have_any_zone(client: APIClient) -> None:
+    made(client, "tenants", name="acme")
+    assert client.get("/api/v1/audit/?created_at__gte=2012-09-26T08:57:53-18:07").json()["results"]
+    assert not client.get("/api/v1/audit/?created_at__lt=2012-09-26T08:57:53-18:07").json()["results"]
+    assert client.get("/api/v1/audit/?created_at__lt=9999-12-31T23:00:00-05:00").status_code == 400
+
+
 @pytest.mark.parametrize(
     ("query", "said"),
     [

@@ -121,6 +121,7 @@ def test_a_mistake_is_named(text: str, reason: str) -> None:
         ("document:plan#banned@user:*", "the relation takes user"),
         ('document:plan#reader@user:ann[office_hours:{"day":9}]', "has no parameter of that name"),
         ("document:plan#reader@user:ann[expiration:tomorrow]", "write it like 2030"),
+        ("document:plan#reader@user:ann[expiration:9999-12-31T23:00:00-05:00]", "write it like 2030"),
         ("document:plan reader user:ann", "a relationship is written"),
         ("document:pl%C3%A4n#reader@user:ann", "use up to 1024 letters, digits"),
     ],
