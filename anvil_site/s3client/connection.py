@@ -9,17 +9,18 @@ import hashlib
 import http.client
 import os
 import random
+import select
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 from urllib.parse import urlsplit
 
 from anvil_site.s3client.endpoints import Endpoint
-from anvil_site.s3client.failures import Hopeless, NotThere, Refused, RefusedAlways
+from anvil_site.s3client.failures import CommandFailed, Hopeless, NotThere, Refused, RefusedAlways
 from anvil_site.s3client.wire import Answer, request_head
 from dataplane.crypto.request_signing import UNSIGNED_PAYLOAD, encoded_path, encoded_query, signed_headers
 
@@ -65,6 +66,15 @@ class _Call:
     length: int
 
 
+class _OfThread(threading.local):
+    def __init__(self) -> None:
+        self.opened: http.client.HTTPConnection | None = None
+        self.reply: http.client.HTTPResponse | None = None
+        self.asked: tuple[_Call, http.client.HTTPConnection] | None = None
+        """A request that was sent ahead, and where its answer is."""
+        self.spare: list[http.client.HTTPConnection] = []
+
+
 class Connection:
     """May be used by many threads."""
 
@@ -75,7 +85,7 @@ class Connection:
         self.host = address.netloc
         self.base = address.path.rstrip("/")
         self._proxy = _proxy(address.scheme, self.host)
-        self._of_thread = threading.local()
+        self._of_thread = _OfThread()
 
     def ask(
         self,
@@ -90,15 +100,7 @@ class Connection:
     ) -> Reply:
         """`path` is `/bucket/key`, as people write it. `size`: of a body that is a function. `receive` takes the body
         of a good answer, and starts anew when it is called again. Raises `Refused` and `CommandFailed`."""
-        target = encoded_path(self.base + path)
-        written = encoded_query((query or {}).items())
-        length = len(body) if isinstance(body, bytes) else size or 0
-        lines = {
-            **(headers or {}),
-            "host": self.host,
-            "x-amz-content-sha256": _OF_NOTHING if body == b"" else UNSIGNED_PAYLOAD,
-        }
-        call = _Call(method, target, written, lines, body, length)
+        call = self._call(method, path, (query or {}).items(), headers or {}, body=body, size=size)
         for attempt in range(1, _ATTEMPTS + 1):
             try:
                 return self._once(call, receive)
@@ -117,34 +119,77 @@ class Connection:
             time.sleep(_FIRST_PAUSE_SECONDS * 2 ** (attempt - 1) * random.uniform(0.5, 1))  # noqa: S311 - no secret
         raise AssertionError("the last attempt returns or raises")
 
+    def ask_ahead(self, path: str, headers: Mapping[str, str]) -> AbstractContextManager[None]:
+        """Sends a GET on a connection of its own. Within the result, this thread's `ask` of the same takes that answer.
+        Nothing fails here: `ask` then begins anew."""
+        call, spare = self._call("GET", path, (), headers), self._of_thread.spare
+        opened = spare.pop() if spare else self._new()
+        try:
+            self._write(opened, call)
+        except (OSError, http.client.HTTPException, CommandFailed):
+            opened.close()
+        return self._answered(call, opened)
+
+    @contextmanager
+    def _answered(self, call: _Call, opened: http.client.HTTPConnection) -> Iterator[None]:
+        own = self._of_thread
+        if opened.sock is not None:
+            arrival = select.poll()
+            arrival.register(opened.sock, select.POLLIN)
+            if arrival.poll(SILENCE_SECONDS * 1000):
+                own.asked = (call, opened)
+        try:
+            yield
+        finally:
+            own.asked = None
+            if own.opened is not opened:
+                opened.close()
+
+    def _call(
+        self,
+        method: str,
+        path: str,
+        query: Iterable[tuple[str, str]],
+        headers: Mapping[str, str],
+        *,
+        body: Body = b"",
+        size: int | None = None,
+    ) -> _Call:
+        lines = {**headers, "host": self.host, "x-amz-content-sha256": _OF_NOTHING if body == b"" else UNSIGNED_PAYLOAD}
+        length = len(body) if isinstance(body, bytes) else size or 0
+        return _Call(method, encoded_path(self.base + path), encoded_query(query) if query else "", lines, body, length)
+
     @contextmanager
     def stream(
         self, path: str, query: Iterable[tuple[str, str]], headers: Mapping[str, str]
     ) -> Iterator[http.client.HTTPResponse]:
         """The answer to one GET, with any status, to be read as it comes. Asked once."""
-        lines = {**headers, "host": self.host, "x-amz-content-sha256": _OF_NOTHING}
         try:
-            yield self._send(_Call("GET", encoded_path(self.base + path), encoded_query(query), lines, b"", 0))[0]
+            yield self._send(self._call("GET", path, query, headers))[0]
         finally:
             self.close()
 
     def close(self) -> None:
         """This thread's."""
-        for name in ("reply", "opened"):
-            if (each := getattr(self._of_thread, name, None)) is not None:
+        own = self._of_thread
+        for each in (own.reply, own.opened):
+            if each is not None:
                 each.close()
-                setattr(self._of_thread, name, None)
+        own.reply = own.opened = None
 
     def _opened(self) -> http.client.HTTPConnection:
-        if (last := getattr(self._of_thread, "reply", None)) is not None and not last.isclosed():
+        own = self._of_thread
+        if own.reply is not None and not own.reply.isclosed():
             self.close()  # the rest of that answer would be taken for the next
-        opened: http.client.HTTPConnection | None = getattr(self._of_thread, "opened", None)
-        if opened is None:
-            kind = http.client.HTTPSConnection if self.is_secure else http.client.HTTPConnection
-            through = self._proxy or self.host
-            opened = self._of_thread.opened = kind(through, timeout=SILENCE_SECONDS, blocksize=BLOCK_BYTES)
-            if self._proxy and self.is_secure:
-                opened.set_tunnel(self.host)
+        if own.opened is None:
+            own.opened = self._new()
+        return own.opened
+
+    def _new(self) -> http.client.HTTPConnection:
+        kind = http.client.HTTPSConnection if self.is_secure else http.client.HTTPConnection
+        opened = kind(self._proxy or self.host, timeout=SILENCE_SECONDS, blocksize=BLOCK_BYTES)
+        if self._proxy and self.is_secure:
+            opened.set_tunnel(self.host)
         return opened
 
     def _once(self, call: _Call, receive: Callable[[http.client.HTTPResponse], None] | None) -> Reply:
@@ -170,13 +215,28 @@ class Connection:
 
     def _send(self, call: _Call) -> tuple[http.client.HTTPResponse, bool]:
         """The answer, nothing of its body read yet; and whether the whole request was sent before it came."""
+        own, opened = self._of_thread, self._opened()
+        if own.asked is not None and own.asked[0] == call:
+            own.spare.append(opened)
+            own.opened = opened = own.asked[1]
+            own.asked, is_whole = None, True
+        else:
+            is_whole = self._write(opened, call)
+        kind = http.client.HTTPResponse if call.method == "HEAD" else Answer
+        own.reply = reply = kind(opened.sock, method=call.method)
+        reply.begin()
+        if reply.will_close:
+            opened.close()  # its socket stays until the answer is read; the next request opens another
+        return reply, is_whole
+
+    def _write(self, opened: http.client.HTTPConnection, call: _Call) -> bool:
+        """Whether all of it was taken."""
         method, path, query, headers = call.method, call.path, call.query, call.headers
         if (credential := self.endpoint.credential) is not None:
             now = datetime.now(UTC)
             headers = signed_headers(
                 credential, self.endpoint.region, method=method, path=path, query=query, headers=headers, now=now
             )
-        opened = self._opened()
         target = f"{path}?{query}" if query else path
         if self._proxy and not self.is_secure:
             target = f"http://{self.host}{target}"
@@ -187,18 +247,12 @@ class Connection:
         if isinstance(call.body, bytes) and call.length <= _WITH_HEAD_BYTES:
             head, blocks = head + call.body, ()
         opened.send(head)
-        is_whole = True
         try:
             for block in blocks:
                 opened.send(block)
         except (BrokenPipeError, ConnectionResetError):  # a store that refuses may say so and read no further
-            is_whole = False
-        reply = (http.client.HTTPResponse if method == "HEAD" else Answer)(opened.sock, method=method)
-        self._of_thread.reply = reply
-        reply.begin()
-        if reply.will_close:
-            opened.close()  # its socket stays until the answer is read; the next request opens another
-        return reply, is_whole
+            return False
+        return True
 
 
 def _proxy(scheme: str, host: str) -> str:

@@ -24,9 +24,12 @@ from anvil_site.s3client.removal import remove
 from anvil_site.s3client.session import Session
 from anvil_site.s3client.store import DELETED_AT_ONCE, StoredObject
 from anvil_site.s3client.transfers.local_files import Destination
+from anvil_site.s3client.transfers.pipeline import Foreseen
 from anvil_site.s3client.transfers.relay import relay
 
 Task = Callable[[], None]
+_FORESEEN_BYTES: Final = 64 << 10
+"""Of downloads that arrive whether they are read or not: a socket holds so much."""
 _BOTH_HERE: Final = "both are on this machine: one of the two must be s3://BUCKET/KEY or ALIAS:BUCKET/KEY"
 
 
@@ -88,7 +91,7 @@ class Copying:
                 if by_content
                 else is_newer(pair.source, pair.target)
             ):
-                yield self._task(_below(source, name), pair.source, partial(place, name))
+                yield self._one_of_many(_below(source, name), pair.source, target, partial(place, name))
         if surplus:
             yield partial(self._remove, target, surplus)
         if delete and incomplete:
@@ -104,7 +107,7 @@ class Copying:
         for entry in self.session.entries(source, self.session.output.left_out):
             found = True
             if chosen(entry.name):
-                yield self._task(_below(source, entry.name), entry, partial(place, entry.name))
+                yield self._one_of_many(_below(source, entry.name), entry, target, partial(place, entry.name))
         if not found and isinstance(source, Remote):
             yield self._single(source, target, into_folder=_is_folder(target, str(target)))
 
@@ -129,6 +132,15 @@ class Copying:
         if isinstance(target, Local) and not self.dry_run:
             Path(target.path).parent.mkdir(parents=True, exist_ok=True)
         return target
+
+    def _one_of_many(self, source: Location, entry: Entry, folder: Location, place: Callable[[], Location]) -> Task:
+        task = self._task(source, entry, place)
+        if isinstance(source, Local) or isinstance(folder, Remote) or self.moves or self.dry_run:
+            return task
+        if entry.size > _FORESEEN_BYTES or entry.name.endswith("/"):
+            return task
+        found = StoredObject(source.place.key, entry.size, entry.modified, entry.etag)
+        return Foreseen(partial(self.session.downloader(source).ask_for_small, source.place, found), task)
 
     def _task(self, source: Location, entry: Entry, place: Callable[[], Location]) -> Task:
         if not self.dry_run:
@@ -169,7 +181,7 @@ class Copying:
             folder = target.folder()
             return lambda name: folder.at(folder.place.key + name)
         destination = Destination(target.path, makes=not self.dry_run)
-        return lambda name: Local(str(destination.path(name)))
+        return lambda name: Local(destination.path(name))
 
     def _transfer(self, source: Location, entry: Entry, target: Location) -> None:
         advance = self.session.output.advance
@@ -186,14 +198,13 @@ class Copying:
         elif source.place.key.endswith("/") and not entry.size:
             return  # an empty object that stands for a folder, which is there by now
         else:
-            path = Path(target.path)
             downloader = self.session.downloader(source)
-            if _is_special(path):
-                with path.open("wb") as output:
+            if _is_special(target.path):
+                with Path(target.path).open("wb") as output:
                     downloader.print(source.place, found, output)
                 advance(found.size)
             else:
-                downloader.file(source.place, found, path, advance)
+                downloader.file(source.place, found, target.path, advance)
 
     def _stream(self, sources: Sequence[str], target_text: str) -> Iterator[Task]:
         """Done here and now, in the thread that hears of interruptions."""
@@ -271,10 +282,10 @@ def _exists(target: Location) -> bool:
     return isinstance(target, Remote) or Path(target.path).exists()
 
 
-def _is_special(path: Path) -> bool:
+def _is_special(path: str) -> bool:
     """A pipe or a device, such as /dev/null: written to, never replaced."""
     try:
-        mode = path.stat().st_mode
+        mode = os.stat(path).st_mode  # noqa: PTH116 - pathlib takes longer than the call
     except OSError:  # if it is more than a missing file, writing says so
         return False
     return not stat.S_ISREG(mode) and not stat.S_ISDIR(mode)

@@ -10,6 +10,7 @@ import hashlib
 import http.client
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
 from email.utils import parsedate_to_datetime
@@ -143,6 +144,10 @@ class Store:
             body = reply.read()
 
         return self.get(place, receive, headers), body
+
+    def read_ahead(self, place: Place, headers: Mapping[str, str]) -> AbstractContextManager[None]:
+        """Asks now for what `read` takes within the result."""
+        return self.connection.ask_ahead(f"/{place}", headers)
 
     def put(self, place: Place, body: Body, size: int, headers: Mapping[str, str]) -> Reply:
         return self._ask("PUT", f"/{place}", headers=headers, body=body, size=size)

@@ -8,6 +8,7 @@ Must not know: what is asked, sockets, the clock.
 from __future__ import annotations
 
 import hmac
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -19,6 +20,7 @@ from dataplane.crypto.signature import ALGORITHM, SERVICE, TERMINATOR, signing_k
 
 UNSIGNED_PAYLOAD: Final = "UNSIGNED-PAYLOAD"
 _UNRESERVED: Final = "-._~"
+_IS_PLAIN: Final = re.compile(r"[A-Za-z0-9/._~-]*").fullmatch
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +32,7 @@ class Credential:
 
 def encoded_path(text: str) -> str:
     """As S3 signs and reads paths."""
-    return quote(text, safe="/" + _UNRESERVED)
+    return text if _IS_PLAIN(text) else quote(text, safe="/" + _UNRESERVED)
 
 
 def encoded_query(query: Iterable[tuple[str, str]]) -> str:

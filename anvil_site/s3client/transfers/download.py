@@ -23,6 +23,7 @@ from anvil_site.s3client.store import Place, Store, StoredObject
 from anvil_site.s3client.transfers.bodies import write_at, written
 from anvil_site.s3client.transfers.local_files import UNFINISHED
 from anvil_site.s3client.transfers.locks import locked_file, remove_unused
+from anvil_site.s3client.transfers.pipeline import Asked
 from anvil_site.s3client.transfers.upload import Advance
 from anvil_site.s3client.transfers.workers import Workers
 
@@ -38,19 +39,20 @@ class Downloader:
     store: Store
     workers: Workers
 
-    def file(self, place: Place, found: StoredObject, target: Path, advance: Advance) -> None:
-        """`target`'s folder is there."""
+    def file(self, place: Place, found: StoredObject, name: str | Path, advance: Advance) -> None:
+        """The file's folder is there."""
         if found.size <= SMALL_BYTES:
             body = self.small(place, found)
-            _write_whole(body, target, found)
+            _write_whole(body, str(name), found)
             advance(len(body))
             return
+        target = Path(name)
         of_target = UNFINISHED + _digest(target.name)
         content = _digest(self.store.connection.endpoint.url, *place, found.etag, str(found.size))
         temporary_path = target.parent / f"{of_target}-{content}"
         with locked_file(temporary_path, f"another process downloads {target}", 0o666) as file:
             self._large(place, found, file.fileno(), advance)
-            _finish(str(temporary_path), target, found)
+            _finish(str(temporary_path), str(target), found)
         for abandoned in target.parent.glob(f"{of_target}-*"):  # of what the object was before
             remove_unused(abandoned)
 
@@ -64,6 +66,9 @@ class Downloader:
         read = partial(read_span, self.store, place, found)
         for body in self.workers.in_order(read, cut, ahead=_PRINTED_AT_ONCE):
             output.write(body)
+
+    def ask_for_small(self, place: Place, found: StoredObject) -> Asked:
+        return self.store.read_ahead(place, _CHECKED | _unchanged(found))
 
     def small(self, place: Place, found: StoredObject) -> bytes:
         reply, body = self.store.read(place, _CHECKED | _unchanged(found))
@@ -144,9 +149,9 @@ def of_whole(reply: Reply, known: Iterable[checksums.Algorithm]) -> tuple[checks
     return None
 
 
-def _write_whole(body: bytes, target: Path, found: StoredObject) -> None:
+def _write_whole(body: bytes, target: str, found: StoredObject) -> None:
     """With few calls of the system: at each, threads take turns, which costs more than the call."""
-    folder, slash, _ = str(target).rpartition("/")
+    folder, slash, _ = target.rpartition("/")
     temporary = f"{folder}{slash}{UNFINISHED}{random.getrandbits(96):x}"
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o666)
     try:
@@ -160,7 +165,7 @@ def _write_whole(body: bytes, target: Path, found: StoredObject) -> None:
         raise
 
 
-def _finish(temporary: str, target: Path, found: StoredObject) -> None:
+def _finish(temporary: str, target: str, found: StoredObject) -> None:
     """With the object's time, by which `sync` sees later that nothing has changed."""
     if found.modified:
         os.utime(temporary, (found.modified, found.modified))

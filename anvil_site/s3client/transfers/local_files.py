@@ -60,14 +60,14 @@ class Destination:
         self._taken: dict[str, str] = {}
         self._lock = threading.Lock()
 
-    def path(self, name: str) -> Path:
+    def path(self, name: str) -> str:
         """For a file, in a folder that is there; for what ends in a slash, that folder. Raises `CommandFailed`."""
         *folders, last = file_steps(name.removesuffix("/"))
         if name.endswith("/"):
-            return self._checked_folder((*folders, last))
-        folder = self._checked_folder(tuple(folders))
+            return str(self._checked_folder((*folders, last)))
+        folder = str(self._checked_folder(tuple(folders)))
         self._take(name)
-        return folder / last
+        return last if folder == "." else f"{folder.removesuffix('/')}/{last}"
 
     def _take(self, name: str) -> None:
         """Where two keys are one file, the second would replace the first."""

@@ -6,14 +6,19 @@ import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, as_completed, wait
+from functools import partial
 from queue import SimpleQueue
 from typing import Final, TypeVar
+
+from anvil_site.s3client.transfers.pipeline import Foreseen, Pipeline
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 
 _WAITING_FOR_EACH: Final = 16
 """Items that are taken from a long list before a thread is free for them."""
+_WAITING_FOR_PIPELINE: Final = 2_000
+"""Half of them last while the next page of a listing is fetched."""
 
 
 class Workers:
@@ -21,6 +26,7 @@ class Workers:
         self._count = count
         self._files = ThreadPoolExecutor(count, "files")
         self._parts = ThreadPoolExecutor(count, "parts")
+        self._piped = ThreadPoolExecutor(1, "pipeline")
 
     def parts(self, work: Callable[[Item], Result], items: Iterable[Item]) -> list[Result]:
         """In the order of the items. The first failure ends what has not begun."""
@@ -47,64 +53,87 @@ class Workers:
 
     def run(self, tasks: Iterable[Callable[[], None]]) -> None:
         """Files side by side. Each task reports what became of it; what one raises ends them all."""
-        backlog = _Backlog(self._count * _WAITING_FOR_EACH)
-        threads: list[Future[None]] = []
+        pipeline = Pipeline(self._count)
+        given_up = threading.Event()
+        backlog = _Backlog(self._files, self._count, self._count * _WAITING_FOR_EACH, given_up)
+        piped = _Backlog(self._piped, 1, _WAITING_FOR_PIPELINE, given_up, when_empty=pipeline.finish)
         try:
-            for task in tasks:
-                if len(threads) < self._count:
-                    threads.append(self._files.submit(backlog.work))
-                if not backlog.add(task):
-                    break
-        except BaseException:
-            backlog.give_up()
-            raise
-        finally:
-            backlog.close(len(threads))
-        try:
-            for thread in as_completed(threads):
+            try:
+                for task in tasks:
+                    if isinstance(task, Foreseen) and pipeline.takes():
+                        piped.add(partial(pipeline.add, task))
+                    else:
+                        backlog.add(task)
+                    if given_up.is_set():
+                        break
+            except BaseException:
+                given_up.set()
+                raise
+            finally:
+                backlog.close()
+                piped.close()
+            for thread in as_completed([*backlog.threads, *piped.threads]):
                 thread.result()
         finally:
-            backlog.give_up()
+            given_up.set()
 
 
 class _Backlog:
     """Tasks that wait for a thread. Who adds them is woken for many at once: a future for each would cost a tenth of
     what a small file does."""
 
-    def __init__(self, most: int) -> None:
+    def __init__(
+        self,
+        pool: ThreadPoolExecutor,
+        count: int,
+        most: int,
+        given_up: threading.Event,
+        *,
+        when_empty: Callable[[], None] = lambda: None,
+    ) -> None:
+        """`count`: of threads. Once `given_up`, what has not begun does not begin."""
+        self._pool = pool
+        self._count = count
         self._most = most
+        self._given_up = given_up
+        self._when_empty = when_empty
         self._tasks: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
         self._has_room = threading.Event()
-        self._is_given_up = False
+        self.threads: list[Future[None]] = []
 
-    def add(self, task: Callable[[], None]) -> bool:
-        """Waits while it is full. False where no more will be done."""
+    def add(self, task: Callable[[], None]) -> None:
+        """Waits while it is full."""
+        if len(self.threads) < self._count:
+            self.threads.append(self._pool.submit(self._work))
         self._tasks.put(task)
         if self._tasks.qsize() >= self._most:
             self._has_room.clear()
-            if not self._is_short() and not self._is_given_up:  # either may have come about before it was cleared
+            if not self._is_short() and not self._given_up.is_set():  # either may have come before it was cleared
                 self._has_room.wait()
-        return not self._is_given_up
 
-    def work(self) -> None:
+    def close(self) -> None:
+        for _ in self.threads:
+            self._tasks.put(None)
+
+    def _work(self) -> None:
         """Until it is closed and empty, or given up."""
         try:
-            while (task := self._tasks.get()) is not None and not self._is_given_up:
+            while (task := self._next()) is not None and not self._given_up.is_set():
                 if not self._has_room.is_set() and self._is_short():
                     self._has_room.set()
                 task()
+            if not self._given_up.is_set():
+                self._when_empty()
         except BaseException:
-            self.give_up()
+            self._given_up.set()
             raise
+        finally:
+            self._has_room.set()
 
-    def close(self, threads: int) -> None:
-        for _ in range(threads):
-            self._tasks.put(None)
-
-    def give_up(self) -> None:
-        """What has not begun does not begin."""
-        self._is_given_up = True
-        self._has_room.set()
+    def _next(self) -> Callable[[], None] | None:
+        if self._tasks.empty() and not self._given_up.is_set():
+            self._when_empty()
+        return self._tasks.get()
 
     def _is_short(self) -> bool:
         return self._tasks.qsize() <= self._most // 2

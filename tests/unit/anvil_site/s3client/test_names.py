@@ -21,10 +21,10 @@ def test_refused_everywhere(key: str) -> None:
 def test_two_keys_that_are_one_name_on_the_disk(tmp_path: Path) -> None:
     """As on disks of macOS and Windows."""
     destination = Destination(str(tmp_path), folds=True)
-    assert destination.path("Sub/Ä") == tmp_path / "Sub" / "Ä"
+    assert destination.path("Sub/Ä") == f"{tmp_path}/Sub/Ä"
     with pytest.raises(CommandFailed, match="takes its name for that of Sub/Ä"):
         destination.path("sub/a\u0308")
-    assert Destination(str(tmp_path)).path("sub/a\u0308").parent.exists()
+    assert Path(Destination(str(tmp_path)).path("sub/a\u0308")).parent.exists()
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,7 @@ def test_a_link_does_not_lead_out_of_the_folder(tmp_path: Path) -> None:
 
 def test_a_key_that_is_file_and_folder(tmp_path: Path) -> None:
     destination = Destination(str(tmp_path))
-    destination.path("a").write_text("file")
+    Path(destination.path("a")).write_text("file")
     with pytest.raises(CommandFailed, match="must be a folder, but a file has this name"):
         destination.path("a/b")
 
