@@ -16,6 +16,7 @@ from dataplane.authz.port import HeldPermissions
 from dataplane.contracts import BucketRecord, ObjectAttributes, ObjectHeaders
 from dataplane.errors import DomainError, InvalidArgument
 from dataplane.jobs.leased import LeaseKeeper
+from dataplane.jobs.projection_readers import find_readers
 from dataplane.leases.state import HeldLease
 from dataplane.metadata.personaldb.group_rows import Group, GroupRows
 from dataplane.metadata.personaldb.projection_rows import Projected
@@ -23,7 +24,6 @@ from dataplane.objects.store import ObjectStore
 from dataplane.objects.whole_body import WholeBody
 from dataplane.personaldb.entries import read_statement
 from dataplane.personaldb.projections import Projections
-from dataplane.personaldb.readers import find_readers
 from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
 
 logger = logging.getLogger(__name__)
@@ -107,7 +107,7 @@ class ProjectPersonalDbs:
         readers = await find_readers(self._permissions, bucket, name, former.definition)
         files, fault = _Files(self._objects, bucket, name), readers.fault
         try:
-            await self._projections.write(group, former.definition, readers, files.read, files.write)
+            await self._projections.write(group, former.definition, readers.shared, files.read, files.write)
         except InvalidArgument as error:  # until the group or the definition changes
             fault = str(error)
         await self._rows.projections.reach(

@@ -17,13 +17,14 @@ from dataplane.forks.answers import Limits, ask
 from dataplane.forks.nursery import Nursery
 from dataplane.metadata.personaldb.group_rows import Group, GroupRows, StoredEntry
 from dataplane.personaldb.entries import PROJECTION, Kind, object_name, read_statement
-from dataplane.personaldb.readers import Readers
 
 MAX_PROJECTIONS: Final = 20
 MAX_FILE_BYTES: Final = 64 << 20
 _LIMITS: Final = Limits(memory_bytes=1 << 30, cpu_seconds=30)
 
 Definition = dict[str, Any]
+Readers = dict[str, tuple[list[str], list[str]]]
+"""The folders and rows that each may read, as `row_names.Shared` has them."""
 Read = Callable[[str], AsyncIterator[bytes | memoryview]]
 """The object of a key."""
 Write = Callable[[str, bytes], Awaitable[None]]
@@ -75,7 +76,7 @@ class Projections:
         parts = [(statement.kind.value, statement.size) for statement, _ in told]
         size = sum(length for _, length in parts)
         for key, wanted in definition.items():
-            task = {"kind": PROJECTION, "parts": parts, "wanted": wanted, "readers": readers.shared}
+            task = {"kind": PROJECTION, "parts": parts, "wanted": wanted, "readers": readers}
             answer = await ask(self._nursery, task, size, pieces(), limits=_LIMITS, most=MAX_FILE_BYTES)
             if answer[:1] != b"Y":
                 reason = answer[1:].decode(errors="replace") or (
