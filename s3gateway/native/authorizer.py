@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import re
 from types import TracebackType
 from typing import Final
-from urllib.parse import quote, urlencode
+from urllib.parse import urlencode
 
 from dataplane import metrics
 from dataplane.contracts import BucketRecord
+from dataplane.crypto.request_signing import encoded_path
 from dataplane.errors import DomainError, InvalidArgument, Overloaded
 from dataplane.native.authorizer import Wanted, Watchable
 from s3gateway.accounting import Outcome
@@ -37,7 +37,6 @@ from s3gateway.services import Services
 logger = logging.getLogger(__name__)
 
 _ROWS: Final = {row.name: row for row in OPERATIONS}
-_NEEDS_NO_QUOTING: Final = re.compile(r"[A-Za-z0-9/._~-]*").fullmatch
 
 
 class NativeAuthorizer:
@@ -97,7 +96,7 @@ class NativeAuthorizer:
             headers = {**headers, **{name.encode(): value.encode() for name, value in wanted.headers.items()}}
         request = S3Request(
             operation.method,
-            (path if _NEEDS_NO_QUOTING(path) else quote(path)).encode(),
+            encoded_path(path).encode(),
             query,
             headers,
             client_host=caller.address,
