@@ -25,6 +25,7 @@ def leaves(kind: type[errors.DomainError]) -> Iterator[type[errors.DomainError]]
 LEAVES = sorted((kind for kind in leaves(errors.DomainError) if kind.__module__ == errors.__name__), key=str)
 SAMPLES: dict[str, Any] = {
     "str": "text",
+    "bool": True,
     "int": 3,
     "float": 1e9,
     "object": "value",
