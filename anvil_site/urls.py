@@ -9,6 +9,8 @@ from django.views.generic import RedirectView
 # Here rather than when Django is set up: only a process that serves the console pays for loading it.
 admin.autodiscover()
 
+handler500 = "control.api.problems.server_error"
+
 urlpatterns = [
     path("", RedirectView.as_view(pattern_name="admin:index")),
     path("admin/", admin.site.urls),

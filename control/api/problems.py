@@ -7,7 +7,9 @@ import re
 from typing import Any
 
 from django.core.exceptions import PermissionDenied
-from django.http import Http404
+from django.db import InterfaceError, OperationalError
+from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
+from django.views import defaults
 from rest_framework import exceptions, status
 from rest_framework.renderers import JSONRenderer
 from rest_framework.response import Response
@@ -19,6 +21,7 @@ logger = logging.getLogger(__name__)
 
 CONTENT_TYPE = "application/problem+json"
 RETRY_AFTER_SECONDS = 5
+_ROOT = "/api/"
 
 # The nearest class of the tree decides; a test proves that every error has one.
 STATUS_OF: dict[type[errors.DomainError], int] = {
@@ -54,7 +57,12 @@ def slug_of(error_name: str) -> str:
 
 
 def handle(error: Exception, context: dict[str, Any]) -> Response | None:
-    """DRF's EXCEPTION_HANDLER. None lets Django answer 500 and log the traceback."""
+    """DRF's EXCEPTION_HANDLER. None lets Django log the traceback and ask `server_error`."""
+    if isinstance(error, OperationalError | InterfaceError):
+        logger.warning(
+            "A request found no database: %s", error, extra={"request_id": request_id_of(context["request"])}
+        )
+        error = errors.Unavailable("The database does not answer. Try again; the node's log has the cause.")
     if isinstance(error, errors.DomainError):
         return _problem(context, status_of(error), type(error).__name__, str(error))
     if isinstance(error, Http404):
@@ -75,6 +83,25 @@ def handle(error: Exception, context: dict[str, Any]) -> Response | None:
     return _problem(context, error.status_code, type(error).__name__, str(error.detail), headers=headers)
 
 
+def server_error(request: HttpRequest) -> HttpResponse:
+    """Django's `handler500`: a problem for programs, a page for people."""
+    if not request.path_info.startswith(_ROOT):
+        return defaults.server_error(request)
+    code = status.HTTP_500_INTERNAL_SERVER_ERROR
+    body = _document(request, code, "InternalError", "This is a fault of Anvil; the node's log has the cause.")
+    return JsonResponse(body, status=code, content_type=CONTENT_TYPE)
+
+
+def _document(request: HttpRequest, http_status: int, name: str, detail: str) -> dict[str, Any]:
+    return {
+        "type": f"urn:anvil:problem:{slug_of(name)}",
+        "title": slug_of(name).replace("-", " ").capitalize(),
+        "status": http_status,
+        "detail": detail,
+        "request_id": request_id_of(request),
+    }
+
+
 def _problem(
     context: dict[str, Any],
     http_status: int,
@@ -85,13 +112,7 @@ def _problem(
     headers: dict[str, str] | None = None,
 ) -> Response:
     request = context["request"]
-    body: dict[str, Any] = {
-        "type": f"urn:anvil:problem:{slug_of(name)}",
-        "title": slug_of(name).replace("-", " ").capitalize(),
-        "status": http_status,
-        "detail": detail,
-        "request_id": request_id_of(request._request),
-    }
+    body = _document(request._request, http_status, name, detail)
     if fields is not None:
         body["fields"] = fields
     headers = dict(headers or {})

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 from django.core.cache import cache
+from django.db import OperationalError
 from django.test import Client
 from rest_framework.test import APIClient
 from rest_framework.throttling import SimpleRateThrottle
 
 from control.api.urls import router
+from control.api.v1.cluster import ClusterView
 from control.models import AdminUser
 from control.services.accounts import admin_users
 from tests.support.console import ORIGIN, PASSWORD
@@ -117,3 +121,19 @@ def test_schema_is_served_to_those_signed_in(client: APIClient) -> None:
     assert response.status_code == 200
     assert b"/api/v1/buckets/{name}/" in response.content
     assert client.get("/api/v1/docs/").status_code == 200
+
+
+@pytest.mark.parametrize(
+    ("error", "status", "kind"),
+    [(KeyError("secret"), 500, "internal-error"), (OperationalError("secret"), 503, "unavailable")],
+)
+def test_unexpected_error_is_a_problem_that_tells_nothing_of_its_cause(
+    error: Exception, status: int, kind: str, viewer_client: APIClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(ClusterView, "get", Mock(side_effect=error))
+    viewer_client.raise_request_exception = False
+    response = viewer_client.get("/api/v1/cluster/")
+    assert (response.status_code, response["Content-Type"]) == (status, "application/problem+json")
+    assert response.json()["type"] == f"urn:anvil:problem:{kind}"
+    assert response.json()["request_id"] == response["X-Request-Id"]
+    assert b"secret" not in response.content
