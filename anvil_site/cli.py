@@ -169,6 +169,7 @@ def main(argv: Sequence[str] | None = None) -> None:
 
 
 def _run_for_user(arguments: Sequence[str]) -> NoReturn:
+    gc.disable()  # until the command is loaded
     from anvil_site.s3client.main import main as run  # noqa: PLC0415 - a node does without
 
     sys.exit(run(arguments, _following_words() if arguments[0] == "completion" else None))

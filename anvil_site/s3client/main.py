@@ -3,12 +3,13 @@ line is wrong."""
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import sys
 from argparse import ArgumentParser, Namespace, _SubParsersAction
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from anvil_site.s3client.arguments import parser
 from anvil_site.s3client.failures import FAILED, CommandFailed
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
 
 INTERRUPTED = 128 + signal.SIGINT
 _JOBS = 4
+_Command = TypeVar("_Command")
 PIPE_CLOSED = 128 + signal.SIGPIPE
 
 
@@ -86,15 +88,22 @@ def _run(arguments: Namespace, others: Words) -> int:
     session = Session(os.environ, output, getattr(arguments, "jobs", _JOBS), getattr(arguments, "profile", ""))
     if arguments.command == "personaldb":
         try:
-            return _personaldb()(session, arguments) or 0
+            return _loaded(_personaldb())(session, arguments) or 0
         finally:
             output.close()
     meant = chosen(getattr(arguments, "rules", None) or ())
     try:
-        status = _command(arguments.command)(session, arguments, meant)
+        status = _loaded(_command(arguments.command))(session, arguments, meant)
     finally:
         output.close()
     return status or (FAILED if output.has_failed else 0)
+
+
+def _loaded(command: _Command) -> _Command:
+    """Imports leave no garbage: it is looked for from here on, and never among what they made."""
+    gc.freeze()
+    gc.enable()
+    return command
 
 
 def _personaldb() -> Callable[[Session, Namespace], int | None]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cached_property
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from anvil_site.s3client.comparison import Entry
 from anvil_site.s3client.connection import Connection
@@ -14,10 +15,12 @@ from anvil_site.s3client.names import other_spellings, shown
 from anvil_site.s3client.output import Output
 from anvil_site.s3client.places import ENVIRONMENT, Local, Location, Remote, location, remote
 from anvil_site.s3client.store import Store, StoredObject
-from anvil_site.s3client.transfers.download import Downloader
 from anvil_site.s3client.transfers.local_files import LeftOut, files_below
-from anvil_site.s3client.transfers.upload import Uploader
-from anvil_site.s3client.transfers.workers import Workers
+
+if TYPE_CHECKING:
+    from anvil_site.s3client.transfers.download import Downloader
+    from anvil_site.s3client.transfers.upload import Uploader
+    from anvil_site.s3client.transfers.workers import Workers
 
 
 class Session:
@@ -31,6 +34,8 @@ class Session:
 
     @cached_property
     def workers(self) -> Workers:
+        from anvil_site.s3client.transfers.workers import Workers  # noqa: PLC0415 - each command loads what it needs
+
         return Workers(self._jobs)
 
     @cached_property
@@ -61,9 +66,13 @@ class Session:
         return self._stores[found.alias]
 
     def uploader(self, found: Remote) -> Uploader:
+        from anvil_site.s3client.transfers.upload import Uploader  # noqa: PLC0415
+
         return Uploader(self.store(found), self.workers, self._upload_state)
 
     def downloader(self, found: Remote) -> Downloader:
+        from anvil_site.s3client.transfers.download import Downloader  # noqa: PLC0415
+
         return Downloader(self.store(found), self.workers)
 
     def find(self, asked: Remote) -> tuple[Remote, StoredObject]:
