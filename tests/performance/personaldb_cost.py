@@ -17,6 +17,7 @@ import time
 from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
+from typing import NamedTuple
 
 import apsw
 
@@ -30,7 +31,18 @@ from tests.performance.watch_cost import percentile
 from tests.support.node_process import ROOT, RunningNode, compile_once, running_node
 
 ROW_BYTES = 1000
+PHONES = 9
 SCHEMA = "CREATE TABLE notes (id INTEGER PRIMARY KEY, body BLOB)"
+
+
+class Cost(NamedTuple):
+    seconds: float
+    of_client: float
+    of_node: float
+    mib: int
+
+    def row(self, what: str) -> str:
+        return f"| {what} | {self.seconds:.2f} s | {self.of_client:.2f} s | {self.of_node:.2f} s | {self.mib} MiB |"
 
 
 class Client:
@@ -47,17 +59,18 @@ class Client:
             database.execute(text)
 
     def show(self, what: str, *arguments: str) -> None:
+        print(self.run(*arguments).row(what), flush=True)
+
+    def run(self, *arguments: str) -> Cost:
         command = [sys.executable, str(ROOT / "manage.py"), "personaldb", *arguments]
-        began, of_node = time.monotonic(), cpu_seconds(self._node)
+        of_node, began = cpu_seconds(self._node), time.monotonic()  # in this order: to ask for it takes time
         process = subprocess.Popen(command, cwd=self.path.parent, env=self._environment, stdout=subprocess.DEVNULL)
         _, status, used = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
-        assert process.returncode == 0, f"{what}: {command} failed"
+        assert process.returncode == 0, f"{command} failed"
         seconds, spent = time.monotonic() - began, used.ru_utime + used.ru_stime
         of_node = cpu_seconds(self._node) - of_node
-        print(
-            f"| {what} | {seconds:.2f} s | {spent:.2f} s | {of_node:.2f} s | {used.ru_maxrss >> 10} MiB |", flush=True
-        )
+        return Cost(seconds, spent, of_node, used.ru_maxrss >> 10)
 
 
 def main() -> None:
@@ -78,10 +91,11 @@ def main() -> None:
 
 
 def measure_commits(node: RunningNode, folder: Path, group: Group, commits: int) -> None:
-    laptop, phone = (Client(node, folder / name) for name in ("laptop", "phone"))
+    laptop, *phones = (Client(node, folder / f"device-{number}") for number in range(1 + PHONES))
     laptop.sql(SCHEMA)
     laptop.show("a new group", "create", "notes.db", "--group", group.name)
-    phone.show("a new device", "sync", "notes.db", "--group", group.name)
+    joining = sorted(phone.run("sync", "notes.db", "--group", group.name) for phone in phones)
+    print(joining[PHONES // 2].row("a new device"))
     database = apsw.Connection(":memory:")
     database.execute(SCHEMA)
     head, _ = group.entries(10**17)
@@ -105,7 +119,9 @@ def measure_commits(node: RunningNode, folder: Path, group: Group, commits: int)
     for share in (50, 95):
         each = " | ".join(f"{spent * 1000 / commits:.1f} ms" for spent in (of_client, of_node))
         print(f"| commit of 4 KiB, p{share} of {commits:,} | {percentile(took, share) * 1000:.1f} ms | {each} | |")
-    phone.show(f"catch-up of {commits + 20:,} entries", "sync", "notes.db")
+    catching_up = sorted(phone.run("sync", "notes.db") for phone in phones)
+    print(catching_up[PHONES // 2].row(f"catch-up of {commits + 20:,} entries, median of {PHONES} devices"))
+    print(catching_up[-1].row("the slowest of them"), flush=True)
 
 
 def timed(work: Callable[[], object], count: int) -> list[float]:
