@@ -9,9 +9,9 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Coroutine, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from dataplane import metrics
 from dataplane.contracts import ObjectVersion
@@ -25,10 +25,10 @@ from dataplane.leases.state import HeldLease
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.indexes.changed_keys import NAME, ChangedKeys
 from dataplane.metadata.indexes.document_rows import Document, add_documents, write_documents
-from dataplane.metadata.indexes.entry_rows import add_entries
+from dataplane.metadata.indexes.entry_rows import add_entries, entries_of
 from dataplane.metadata.indexes.index_rows import IndexRows, TextIndex
 from dataplane.metadata.listings.key_ranges import KeyRange
-from dataplane.metadata.listings.object_search import RowSearch, Stretch
+from dataplane.metadata.listings.object_search import RowSearch
 from dataplane.metadata.tasks.lease_guard import write_under
 from dataplane.metadata.tasks.task_enqueue import enqueue
 from dataplane.metadata.versions.lookup import Lookup, current_batch
@@ -62,7 +62,6 @@ class Changes(NamedTuple):
 
 Batch = Mapping[int, Changes]
 """By bucket."""
-Look = Callable[[], Awaitable[Stretch]]
 
 
 class IndexDocuments:
@@ -138,44 +137,42 @@ class IndexDocuments:
             await self._words.start(index)
             begin = partial(self._indexes.reach, index=index, key=FIRST_KEY)
             await write_under(self._pool, lease, begin, what="a text index")
-        ahead: Stretch | None = None
-        for left in reversed(range(WALK_PAGES)):
-            if keys is None:
-                await self._words.complete()
-                return await self._indexes.complete(lease, index)
-            stretch = ahead or await next_of(keys)
-            reached = keys.stop if stretch.next_start is None else stretch.next_start
-            keys = keys.rest(reached)
-            # Not for the next walk: before it, the journal may remove some of them.
-            look = partial(next_of, keys) if keys is not None and left else None
-            ahead = await self._add(lease, index, stretch.found, look)
-            reach = partial(self._indexes.reach, index=index, key=reached)
-            await write_under(self._pool, lease, reach, what="a text index")
-        return None
+        if keys is None:
+            await self._words.complete()
+            return await self._indexes.complete(lease, index)
+        # None is left for the next walk: before it, the journal may remove some of its objects.
+        stretches: asyncio.Queue[tuple[Sequence[ObjectVersion], str] | None] = asyncio.Queue(1)
 
-    async def _add(
-        self, lease: HeldLease, index: TextIndex, found: Sequence[ObjectVersion], look: Look | None
-    ) -> Stretch | None:
-        """Adds these objects to the new generation. Meanwhile the next ones are looked up."""
+        async def look(rest: KeyRange | None) -> None:
+            for _ in range(WALK_PAGES):
+                if rest is None:
+                    break
+                stretch = await next_of(rest)
+                reached = rest.stop if stretch.next_start is None else stretch.next_start
+                rest = rest.rest(reached)
+                await stretches.put((stretch.found, reached))
+            await stretches.put(None)
 
-        assert index.building is not None, "only what is being built is walked"
-        add = partial(add_entries, index=index, generation=index.building, versions=found)
+        async def add() -> None:
+            while taken := await stretches.get():
+                await self._add(lease, index, *taken)
 
-        async def next_and_fields() -> Stretch | None:
-            # In this order, for a while nothing is written, so that the lease can be renewed.
-            following = None if look is None else await look()
-            if index.definition.fields:
-                await write_under(self._pool, lease, add, what="a text index")
-            return following
+        return await _side_by_side(look(keys), add())
 
+    async def _add(self, lease: HeldLease, index: TextIndex, found: Sequence[ObjectVersion], reached: str) -> None:
+        """Adds these objects to the new generation, which then has all keys before `reached`."""
+        generation = index.building
+        assert generation is not None, "only what is being built is walked"
         waiting = _portions([] if index.definition.fields_only else [each for each in found if may_have_text(each)])
-        builders = [asyncio.create_task(self._build(lease, index, waiting)) for _ in range(WRITERS)]
-        beside = asyncio.create_task(next_and_fields())
-        try:
-            await asyncio.gather(*builders, beside)
-        finally:
-            await end(*builders, beside)
-        return beside.result()
+        await _side_by_side(*(self._build(lease, index, waiting) for _ in range(WRITERS)))
+        # Meanwhile nothing is written, so that the lease can be renewed.
+        entries = entries_of(index, found)
+
+        async def conclude(connection: Connection) -> None:
+            await add_entries(connection, index, generation, entries)
+            await self._indexes.reach(connection, index=index, key=reached)
+
+        await write_under(self._pool, lease, conclude, what="a text index")
 
     async def _build(self, lease: HeldLease, index: TextIndex, waiting: Iterator[Sequence[ObjectVersion]]) -> None:
         """Adds documents to the new generation, some at a time."""
@@ -239,6 +236,15 @@ class IndexDocuments:
             if self._embeds and index.generation:  # a new one is gone through when it is complete
                 keys = [*(document.key for document in changes.documents), *changes.gone]
                 await enqueue(connection, changed_documents(index, keys))
+
+
+async def _side_by_side(*works: Coroutine[Any, Any, None]) -> None:
+    """All have ended when it returns or raises."""
+    tasks = [asyncio.create_task(work) for work in works]
+    try:
+        await asyncio.gather(*tasks)
+    finally:
+        await end(*tasks)
 
 
 def _portions(versions: Iterable[ObjectVersion]) -> Iterator[list[ObjectVersion]]:

@@ -4,7 +4,8 @@ asks for an order."""
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from typing import TYPE_CHECKING, Final
+from datetime import datetime
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from dataplane.contracts import ObjectVersion
 from dataplane.indexes.field_values import sort_text
@@ -44,40 +45,43 @@ REMOVE = statement(
 )
 
 
+class Entry(NamedTuple):
+    key: str
+    written: datetime
+    texts: str
+    """Of its fields, as an array."""
+
+
 async def write_entries(connection: Connection, index: TextIndex, generation: int, keys: Collection[str]) -> None:
     """Of these keys, as their objects are now."""
     if not index.definition.fields:
         return
     found = await connection.execute(OF_KEYS, {"bucket_id": index.bucket_id, "keys": TextArray([*keys])})
     versions = [read_found(index.bucket_id, row) for row in await found.fetchall()]
-    there = await add_entries(connection, index, generation, versions)
+    entries = entries_of(index, versions)
+    await add_entries(connection, index, generation, entries)
+    there = {entry.key for entry in entries}
     if gone := [key for key in keys if key not in there]:
         await connection.execute(REMOVE, {"index_id": index.id, "generation": generation, "keys": TextArray(gone)})
 
 
-async def add_entries(
-    connection: Connection, index: TextIndex, generation: int, versions: Sequence[ObjectVersion]
-) -> set[str]:
-    """Of those that have fields. Returns their keys."""
-    found: list[tuple[ObjectVersion, Sequence[str | None]]] = []
-    for version in versions if index.definition.fields else ():
+def entries_of(index: TextIndex, versions: Sequence[ObjectVersion]) -> list[Entry]:
+    """Of those that have fields."""
+    fields, found = index.definition.fields.items(), []
+    for version in versions if fields else ():
         if index.owner and version.owner not in ("", index.owner):
             continue  # an order has what is readable by its key: where its pages end would tell of others
-        texts = [sort_text(version, name, kind) for name, kind in index.definition.fields.items()]
-        if index.definition.holds(version.key) and any(text is not None for text in texts):
-            found.append((version, texts))
-    if found:
-        await connection.execute(
-            PUT,
-            {
-                "index_id": index.id,
-                "generation": generation,
-                "keys": TextArray([version.key for version, _ in found]),
-                "written": TimeArray([version.last_modified for version, _ in found]),
-                "texts": TextArray([_array(texts) for _, texts in found]),
-            },
-        )
-    return {version.key for version, _ in found}
+        texts = [sort_text(version, name, kind) for name, kind in fields]
+        if texts.count(None) < len(texts) and index.definition.holds(version.key):
+            found.append(Entry(version.key, version.last_modified, _array(texts)))
+    return found
+
+
+async def add_entries(connection: Connection, index: TextIndex, generation: int, entries: Sequence[Entry]) -> None:
+    if entries:
+        keys, written, texts = zip(*entries, strict=True)
+        columns = {"keys": TextArray(keys), "written": TimeArray(written), "texts": TextArray(texts)}
+        await connection.execute(PUT, {"index_id": index.id, "generation": generation, **columns})
 
 
 def _array(texts: Sequence[str | None]) -> str:
