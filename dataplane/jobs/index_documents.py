@@ -25,7 +25,7 @@ from dataplane.leases.state import HeldLease
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.indexes.changed_keys import NAME, ChangedKeys
 from dataplane.metadata.indexes.document_rows import Document, add_documents, write_documents
-from dataplane.metadata.indexes.entry_rows import add_entries, entries_of
+from dataplane.metadata.indexes.entry_rows import Entry, add_entries, entries_of
 from dataplane.metadata.indexes.index_rows import IndexRows, TextIndex
 from dataplane.metadata.listings.key_ranges import KeyRange
 from dataplane.metadata.listings.object_search import RowSearch
@@ -58,6 +58,15 @@ class Changes(NamedTuple):
 
     documents: list[Document]
     gone: list[str]
+
+
+class Walked(NamedTuple):
+    """The next objects of a new index."""
+
+    found: Sequence[ObjectVersion]
+    entries: Sequence[Entry]
+    reached: str
+    """With them it has all keys before this one."""
 
 
 Batch = Mapping[int, Changes]
@@ -141,7 +150,7 @@ class IndexDocuments:
             await self._words.complete()
             return await self._indexes.complete(lease, index)
         # None is left for the next walk: before it, the journal may remove some of its objects.
-        stretches: asyncio.Queue[tuple[Sequence[ObjectVersion], str] | None] = asyncio.Queue(1)
+        stretches: asyncio.Queue[Walked | None] = asyncio.Queue(1)
 
         async def look(rest: KeyRange | None) -> None:
             for _ in range(WALK_PAGES):
@@ -150,23 +159,21 @@ class IndexDocuments:
                 stretch = await next_of(rest)
                 reached = rest.stop if stretch.next_start is None else stretch.next_start
                 rest = rest.rest(reached)
-                await stretches.put((stretch.found, reached))
+                await stretches.put(Walked(stretch.found, entries_of(index, stretch.found), reached))
             await stretches.put(None)
 
         async def add() -> None:
-            while taken := await stretches.get():
-                await self._add(lease, index, *taken)
+            while walked := await stretches.get():
+                await self._add(lease, index, walked)
 
         return await _side_by_side(look(keys), add())
 
-    async def _add(self, lease: HeldLease, index: TextIndex, found: Sequence[ObjectVersion], reached: str) -> None:
-        """Adds these objects to the new generation, which then has all keys before `reached`."""
-        generation = index.building
+    async def _add(self, lease: HeldLease, index: TextIndex, walked: Walked) -> None:
+        """To the new generation. At the end one transaction writes alone, so that the lease can be renewed after it."""
+        (found, entries, reached), generation = walked, index.building
         assert generation is not None, "only what is being built is walked"
         waiting = _portions([] if index.definition.fields_only else [each for each in found if may_have_text(each)])
         await _side_by_side(*(self._build(lease, index, waiting) for _ in range(WRITERS)))
-        # Meanwhile nothing is written, so that the lease can be renewed.
-        entries = entries_of(index, found)
 
         async def conclude(connection: Connection) -> None:
             await add_entries(connection, index, generation, entries)
