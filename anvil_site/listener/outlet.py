@@ -97,7 +97,11 @@ class Outlet:
         self._connection.write_data(stream.id, data, self._buffers, end=False, head=head)
         self._buffered_bytes += size
         self.sent_bytes += size
-        if not stays:
+        if stays:
+            return True
+        if self._buffered_bytes >= FLUSH_BYTES:
+            self.flush()
+        else:
             self.touch()
         return True
 
