@@ -40,6 +40,7 @@ SHORT_BYTES = 16 << 10
 """Any stream takes so much at once, and any connection between two calls."""
 JOIN_BYTES = 64 << 10
 """Up to this size a copy costs less than a second buffer."""
+WARMING = 2
 LARGEST = 2**31 - 1
 _SUCCEEDED = b"grpc-status\x010"
 _REQUEST_ID = b"R" * 16
@@ -82,7 +83,7 @@ class Call(NamedTuple):
 
 
 def calls_of(method: Method, requests: Iterable[tuple[bytes, memoryview]], clients: int) -> list[Call]:
-    """`requests`: messages, in two parts. For `run_requests` over so many connections, which have no other calls."""
+    """`requests`: messages, in two parts. For `connected` over so many connections, which have no other calls."""
     calls = []
     for place, (begin, rest) in enumerate(requests):
         number = place // clients
@@ -244,16 +245,27 @@ class Http2Connection(Connection):
         self._changed.set()
 
 
-def run_requests(port: int, connect: type[Any], requests: Sequence[Any], clients: int, reply_bytes: int) -> None:
-    """Over so many connections. Each answer has at least `reply_bytes`."""
+def connected(
+    port: int, connect: type[Any], requests: Sequence[Any], clients: int, reply_bytes: int
+) -> Callable[[], None]:
+    """Opens so many connections, and sends `WARMING` requests on each: clients keep theirs, and what the first requests
+    cost would be most of a short round. What it returns sends the rest. Each answer has at least `reply_bytes`."""
+    loop = uvloop.new_event_loop()
+    opened = [loop.run_until_complete(loop.create_connection(connect, "127.0.0.1", port)) for _ in range(clients)]
 
-    async def some(first: int) -> None:
-        transport, connection = await asyncio.get_running_loop().create_connection(connect, "127.0.0.1", port)
-        for request in requests[first::clients]:
+    async def some(connection: Any, own: Sequence[Any]) -> None:
+        for request in own:
             assert await connection.ask(request) >= reply_bytes
-        transport.close()
 
-    async def everything() -> None:
-        await asyncio.gather(*(some(first) for first in range(clients)))
+    async def send(part: Sequence[Any]) -> None:
+        await asyncio.gather(*(some(connection, part[first::clients]) for first, (_, connection) in enumerate(opened)))
 
-    uvloop.run(everything())
+    def send_rest() -> None:
+        loop.run_until_complete(send(requests[WARMING * clients :]))
+        for transport, _ in opened:
+            transport.close()
+        loop.run_until_complete(loop.shutdown_asyncgens())
+        loop.close()
+
+    loop.run_until_complete(send(requests[: WARMING * clients]))
+    return send_rest

@@ -16,7 +16,6 @@ import os
 import tempfile
 import time
 from collections.abc import Callable, Sequence
-from functools import partial
 from pathlib import Path
 from statistics import median, quantiles
 from typing import NamedTuple, Protocol
@@ -35,12 +34,13 @@ from tests.performance.bench.started import target_of
 from tests.performance.bench.target import Target
 from tests.performance.empty_server import EmptyNode, empty_server
 from tests.performance.native_calls import (
+    WARMING,
     Http1Connection,
     Http2Connection,
     Method,
     Request,
     calls_of,
-    run_requests,
+    connected,
 )
 from tests.support.node_process import RunningNode, running_node
 
@@ -62,6 +62,11 @@ class Client(Protocol):
         ...
 
 
+def keys_of(count: int, size: int) -> list[str]:
+    """With those of the requests that warm the connections."""
+    return [f"{size}/{number % count}" for number in range(WARMING * CLIENTS + count)]
+
+
 def later_parts(body: bytes) -> list[PutObjectRequest]:
     """Messages with all that the first one does not hold."""
     return [PutObjectRequest(data=body[start : start + MIB]) for start in range(MIB, len(body), MIB)]
@@ -79,19 +84,19 @@ class Native:
 
     def prepared(self, method: str, count: int, size: int) -> Run:
         if method == "GET":
-            asked = (GetObjectRequest(bucket=self._bucket, key=f"{size}/{number}") for number in range(count))
+            asked = (GetObjectRequest(bucket=self._bucket, key=key) for key in keys_of(count, size))
             messages = ((frame_message(each.SerializeToString()), memoryview(b"")) for each in asked)
             calls = calls_of(self._get, messages, CLIENTS)
-            return partial(run_requests, self._port, Http2Connection, calls, CLIENTS, size)
+            return connected(self._port, Http2Connection, calls, CLIENTS, size)
         body = os.urandom(size)
         rest = memoryview(body[:MIB] + b"".join(frame_message(each.SerializeToString()) for each in later_parts(body)))
         puts = []
-        for number in range(count):
-            header = PutObjectHeader(bucket=self._bucket, key=f"{size}/{number}", size=size)
+        for key in keys_of(count, size):
+            header = PutObjectHeader(bucket=self._bucket, key=key, size=size)
             begin, data = long_message(PutObjectRequest(header=header).SerializeToString(), DATA, body[:MIB])
             puts.append((message_head(len(begin) + len(data)) + begin, rest))
         calls = calls_of(self._put, puts, CLIENTS)
-        return partial(run_requests, self._port, Http2Connection, calls, CLIENTS, 1)
+        return connected(self._port, Http2Connection, calls, CLIENTS, 1)
 
 
 class ByGrpcio:
@@ -134,11 +139,9 @@ class S3:
         """Bodies are checked as native ones are: by the checksums that are kept, not by one in the signature too."""
         target, body = self._target, os.urandom(size) if method == "PUT" else b""
         sha256 = "UNSIGNED-PAYLOAD" if body else EMPTY_SHA256
-        heads = (
-            target.head(method, f"{size}/{number}", body_bytes=len(body), body_sha256=sha256) for number in range(count)
-        )
+        heads = (target.head(method, key, body_bytes=len(body), body_sha256=sha256) for key in keys_of(count, size))
         requests = [Request(head, body) for head in heads]
-        return partial(run_requests, target.port, Http1Connection, requests, CLIENTS, 0 if body else size)
+        return connected(target.port, Http1Connection, requests, CLIENTS, 0 if body else size)
 
 
 class Taken(NamedTuple):
