@@ -75,13 +75,13 @@ class Past:
 def merge(database: apsw.Connection, tables: Tables, theirs: bytes, policy: Policy, past: Past) -> list[Conflict]:
     """`theirs`: a changeset on the agreed file. In a transaction of the caller's."""
     conflicts: list[Conflict] = []
-    if not fits(database, theirs):
+    if not fits(database, tables, theirs):
         conflicts += _renumber(database, tables, theirs, past)
         mine = difference(database, tables)
         if mine:
             apply_agreed(database, tables, apsw.Changeset.invert(mine))
         apply_agreed(database, tables, theirs)
-        for change in apply(database, mine) if mine else ():
+        for change in apply(database, tables, mine) if mine else ():
             conflicts += _settle(database, tables[change.table], change, policy)
         left_out = [(one.table, tuple(one.dropped.values())) for one in conflicts if one.what == _LEFT_OUT]
         for name, row in refer_to_others(database, tables, left_out):

@@ -67,7 +67,7 @@ def _refer(
     for row in list(database.execute(query, [former[place] for place in places])):
         key = tuple(row[place] for place in child.key)
         try:
-            database.execute(f"UPDATE main.{name} SET {setting} WHERE {of_key}", (*new.values(), *key))
+            database.execute(f"UPDATE OR ABORT main.{name} SET {setting} WHERE {of_key}", (*new.values(), *key))
         except apsw.ConstraintError:
             delete_row(database, reference.child, child, key)
             yield row, tuple(new.get(column, value) for column, value in zip(child.columns, row, strict=True))

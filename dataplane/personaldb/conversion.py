@@ -51,7 +51,7 @@ def _move(database: apsw.Connection, name: str, former: tuple[str, ...]) -> None
     columns = [column for column in tables_of(database)[name].columns if column in former]
     names = ", ".join(map(name_of, columns))
     try:
-        database.execute(f"INSERT INTO main.{name_of(name)} ({names}) SELECT {names} FROM main.{_FORMER}")
+        database.execute(f"INSERT OR ABORT INTO main.{name_of(name)} ({names}) SELECT {names} FROM main.{_FORMER}")
     except apsw.ConstraintError as error:
         raise NotShareable(
             f"rows of the table {name!r} do not fit its new schema ({error}): give new columns a DEFAULT"

@@ -6,6 +6,7 @@ Uses SQLite, so a node does it in a process with limits only.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Final
@@ -23,6 +24,7 @@ _MADE_FIRST: Final = ("table", "index", "view", "trigger")
 _REFUSED: Final = frozenset(
     (apsw.SQLITE_ATTACH, apsw.SQLITE_DETACH, apsw.SQLITE_PRAGMA, apsw.SQLITE_CREATE_VTABLE, apsw.SQLITE_DROP_TABLE)
 )
+_CONFLICT: Final = re.compile(r"\bCONFLICT\b", re.IGNORECASE)
 _TABLE_STATEMENTS: Final = (
     "SELECT sql FROM main.sqlite_schema WHERE type = 'table' "
     f"AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '{OWN_PREFIX}*' ORDER BY name"
@@ -47,6 +49,8 @@ class Table:
     """Whether SQLite allows rows without a key, as it does for most that are no INTEGER."""
     has_generated: bool
     """Whether it has generated columns besides."""
+    settles_conflicts: bool
+    """Whether a constraint may say ON CONFLICT: SQLite would then drop rows, or the transaction, without a word."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,7 +169,11 @@ def _tables(database: apsw.Connection) -> Iterator[tuple[str, Table]]:
         integer_key = len(key) == 1 and columns[numbers[0]][1].upper() == "INTEGER" and not without_rowid
         may_lack_key = not integer_key and not without_rowid and not all(columns[number][3] for number in numbers)
         names = tuple(column for column, *_ in columns)
-        yield name, Table(names, numbers, integer_key, may_lack_key, len(columns) < len(listed))
+        ((sql,),) = list(
+            database.execute("SELECT sql FROM main.sqlite_schema WHERE type = 'table' AND name = ?", (name,))
+        )
+        settles = _CONFLICT.search(sql) is not None
+        yield name, Table(names, numbers, integer_key, may_lack_key, len(columns) < len(listed), settles)
 
 
 def _pragma(database: apsw.Connection, name: str) -> int:

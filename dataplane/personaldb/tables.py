@@ -183,7 +183,7 @@ def changes_in(changeset: bytes) -> list[Change]:
     return [_copied(change) for change in apsw.Changeset.iter(changeset)]
 
 
-def apply(database: apsw.Connection, changeset: bytes) -> list[Change]:
+def apply(database: apsw.Connection, tables: Tables, changeset: bytes) -> list[Change]:
     """To the main file. What does not fit is left out and returned."""
     left_out: list[Change] = []
 
@@ -191,12 +191,52 @@ def apply(database: apsw.Connection, changeset: bytes) -> list[Change]:
         left_out.append(_copied(change))
         return int(apsw.SQLITE_CHANGESET_OMIT)
 
-    apsw.Changeset.apply(changeset, database, conflict=leave_out)
-    return left_out
+    if not (settling := _settling(tables)):
+        apsw.Changeset.apply(changeset, database, conflict=leave_out)
+        return left_out
+    apsw.Changeset.apply(changeset, database, filter=lambda name: name not in settling, conflict=leave_out)
+    others = [_copied(change) for change in apsw.Changeset.iter(changeset) if change.name in settling]
+    return left_out + _apply_each(database, tables, others)
 
 
-def fits(database: apsw.Connection, changeset: bytes) -> bool:
+def _settling(tables: Tables) -> set[str]:
+    return {name for name, table in tables.items() if table.settles_conflicts}
+
+
+def _apply_each(database: apsw.Connection, tables: Tables, changes: list[Change]) -> list[Change]:
+    """As SQLite applies them, but by statements that overrule ON CONFLICT. That has had its effect where a change was
+    made; here it would remove somebody else's row."""
+    left_out: list[Change] = []
+    while True:
+        in_the_way = []
+        for change in changes:
+            table = tables[change.table]
+            row = find_row(database, "main", change.table, table, change.key(table))
+            if not _is_as_it_was(row, change.old):
+                left_out.append(change)
+            elif change.new is None:
+                delete_row(database, change.table, table, change.key(table))
+            elif not put_row(database, change.table, table, change.new if row is None else merged(row, change.new)):
+                in_the_way.append(change)
+        if len(in_the_way) == len(changes):
+            return left_out + in_the_way
+        changes = in_the_way[::-1]  # of rows that each take the next one's value, the last goes first
+
+
+def _is_as_it_was(row: Row | None, old: Row | None) -> bool:
+    if row is None or old is None:
+        return row is old
+    return all(former is apsw.no_change or former == value for former, value in zip(old, row, strict=True))
+
+
+def fits(database: apsw.Connection, tables: Tables, changeset: bytes) -> bool:
     """Applies it to the main file where every row is as it was when the change was made; else nothing."""
+    if _settling(tables):
+        database.execute("SAVEPOINT fitting")
+        if left_out := apply(database, tables, changeset):
+            database.execute("ROLLBACK TO fitting")
+        database.execute("RELEASE fitting")
+        return not left_out
     try:
         apsw.Changeset.apply(changeset, database, conflict=lambda *_: int(apsw.SQLITE_CHANGESET_ABORT))
     except apsw.AbortError:
@@ -206,7 +246,7 @@ def fits(database: apsw.Connection, changeset: bytes) -> bool:
 
 def apply_agreed(database: apsw.Connection, tables: Tables, changeset: bytes) -> None:
     """To a main file that is as its author's was. All who do this get the same, even where it was not."""
-    left_out = apply(database, changeset)
+    left_out = apply(database, tables, changeset)
     # Rows that swap values which must be unique are in each other's way: all go, then all come.
     coming: list[tuple[Change, Row]] = []
     for change in left_out:
@@ -249,7 +289,7 @@ def put_row(database: apsw.Connection, name: str, table: Table, row: Row) -> boo
     key = ", ".join(name_of(table.columns[place]) for place in table.key)
     setting = ", ".join(f"{name_of(column)} = excluded.{name_of(column)}" for column in changed)
     action = f"UPDATE SET {setting}" if changed else "NOTHING"
-    query = f"INSERT INTO main.{name_of(name)} ({columns}) VALUES ({marks}) ON CONFLICT ({key}) DO {action}"
+    query = f"INSERT OR ABORT INTO main.{name_of(name)} ({columns}) VALUES ({marks}) ON CONFLICT ({key}) DO {action}"
     try:
         database.execute(query, row)
     except apsw.ConstraintError:
