@@ -8,6 +8,7 @@ A permission on a bucket or folder covers all that is in it.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Final
 
 from dataplane.authz.relationship import MAX_ID_CHARACTERS, Subject, Thing
@@ -58,6 +59,12 @@ def name_of(identity: str) -> str | None:
     except UnicodeDecodeError:
         return None
     return name if object_id(name) == identity else None
+
+
+def folders_and_keys(things: Iterable[Thing], start: str) -> tuple[set[str], set[str]]:
+    """Their names behind `start`, with which their ids begin. Folders end in a slash."""
+    named = [(thing.type, name) for thing in things if (name := name_of(thing.id[len(start) :])) is not None]
+    return {f"{name}/" for kind, name in named if kind == FOLDER}, {name for kind, name in named if kind == OBJECT}
 
 
 def subject_of(principal: Principal) -> Subject:

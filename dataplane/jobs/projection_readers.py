@@ -6,7 +6,7 @@ import json
 from dataclasses import dataclass
 from typing import Any, Final
 
-from dataplane.authz.bucket_schema import FOLDER, OBJECT, name_of, object_id, things_above
+from dataplane.authz.bucket_schema import FOLDER, OBJECT, folders_and_keys, object_id, things_above
 from dataplane.authz.port import HeldPermissions
 from dataplane.authz.relationship import Subject
 from dataplane.contracts import BucketRecord, DocumentKind
@@ -58,8 +58,5 @@ async def _shared(
     things = await permissions.things_with(
         bucket.tenant_id, reader, _READ, types=(FOLDER, OBJECT), id_prefix=start, limit=MAX_ROWS
     )
-    named = [(thing.type, name) for thing in things if (name := name_of(thing.id[len(start) :])) is not None]
-    return (
-        sorted(f"{name}/" for kind, name in named if kind == FOLDER),
-        sorted(name for kind, name in named if kind == OBJECT),
-    )
+    folders, keys = folders_and_keys(things, start)
+    return sorted(folders), sorted(keys)

@@ -17,6 +17,7 @@ from dataplane.authz.bucket_schema import (
     LIST,
     MAX_FOLDERS,
     OBJECT,
+    folders_and_keys,
     name_of,
     object_id,
     subject_of,
@@ -133,15 +134,7 @@ class Related:
         """Folders and keys below the prefix on which the caller has the permission. Raises `OverLimit`."""
         start = f"{object_id(bucket.name)}/"
         things = await self._things((FOLDER, OBJECT), start + object_id(prefix), MAX_VISIBLE, name)
-        folders, keys = set(), set()
-        for thing in things:
-            found = name_of(thing.id[len(start) :])
-            if found is not None:
-                if thing.type == FOLDER:
-                    folders.add(f"{found}/")
-                else:
-                    keys.add(found)
-        return folders, keys
+        return folders_and_keys(things, start)
 
     async def listed(self, bucket: BucketRecord, keys: Collection[str]) -> frozenset[str]:
         """Of the keys those that the caller may list now, each by itself: what `visible` shows, key by key."""
