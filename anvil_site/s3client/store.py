@@ -84,7 +84,7 @@ class Store:
 
     def make_bucket(self, bucket: str, headers: Mapping[str, str] | None = None) -> None:
         region = self.connection.endpoint.region
-        place = f"<LocationConstraint>{_escaped(region)}</LocationConstraint>"
+        place = f"<LocationConstraint>{_xml_text(region)}</LocationConstraint>"
         body = "" if region == DEFAULT_REGION else f"<CreateBucketConfiguration>{place}</CreateBucketConfiguration>"
         self._ask("PUT", f"/{bucket}", headers=headers, body=body.encode())
 
@@ -216,7 +216,7 @@ class Store:
     ) -> Any:
         """The document of the answer."""
         lines = "".join(
-            f"<Part><PartNumber>{part.number}</PartNumber><ETag>{_escaped(part.etag)}</ETag>"
+            f"<Part><PartNumber>{part.number}</PartNumber><ETag>{_xml_text(part.etag)}</ETag>"
             + (f"<ChecksumCRC32>{part.crc32}</ChecksumCRC32></Part>" if part.crc32 else "</Part>")
             for part in parts
         )
@@ -270,9 +270,9 @@ def _name(entry: StoredObject | Folder) -> str:
 
 def _escaped(key: str) -> str:
     """Control characters as references: XML reads a line break in another way than it is written."""
-    return "".join(f"&#{ord(one)};" if one < " " else one for one in _escaped(key))
+    return "".join(f"&#{ord(one)};" if one < " " else one for one in _xml_text(key))
 
 
-def _escaped(text: str) -> str:
+def _xml_text(text: str) -> str:
     """As `xml.sax.saxutils.escape`, whose module loads all of urllib."""
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
