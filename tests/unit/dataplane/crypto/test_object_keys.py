@@ -40,7 +40,7 @@ def test_a_seal_opens_in_its_place_and_context_only() -> None:
 def test_damage_is_not_taken_for_a_wrong_key() -> None:
     seal = SERVER.seal(SealKind.CUSTOMER, MINE, "7/key")
     with pytest.raises(BrokenSeal):
-        SERVER.open(replace(seal, wrapped_key=seal.wrapped_key[:-1] + b"?"), MINE, "7/key")
+        SERVER.open(replace(seal, wrapped_key=seal.wrapped_key[:-1] + bytes([seal.wrapped_key[-1] ^ 1])), MINE, "7/key")
 
 
 def test_another_holder_can_be_given_the_same_key() -> None:
