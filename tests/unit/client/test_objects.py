@@ -6,6 +6,7 @@ import inspect
 import io
 import json
 import os
+import tracemalloc
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from typing import Any
@@ -105,6 +106,51 @@ def test_parts_of_an_object(photos: Bucket, tmp_path: Path) -> None:
         photos.get("a", length=0)
     photos.put("a.json", b'{"a": 1}')
     assert json.load(photos.get("a.json")) == {"a": 1}
+
+
+@pytest.mark.parametrize("step", [999, 70_001, 1_200_000, len(LARGE), 10**15])
+def test_reading_in_steps(photos: Bucket, step: int) -> None:
+    photos.put("a", LARGE)
+    opened = photos.get("a")
+    read = list(iter(lambda: opened.read(step), b""))
+    assert read == [LARGE[start : start + step] for start in range(0, len(LARGE), step)]
+    assert {type(each) for each in read} == {bytes}
+
+
+def test_a_whole_object_is_in_memory_once(photos: Bucket) -> None:
+    photos.put("a", LARGE * 8)
+    opened = photos.get("a")
+    tracemalloc.start()
+    try:
+        data = opened.read()
+        peak = tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+    assert data == LARGE * 8
+    assert peak < 1.25 * len(data)
+
+
+@pytest.mark.parametrize("data", [b"small", LARGE], ids=["small", "large"])
+def test_what_was_closed_early_does_not_seem_to_be_at_its_end(photos: Bucket, data: bytes) -> None:
+    photos.put("a", data)
+    with photos.get("a") as opened:
+        assert opened.read(2) == data[:2]
+    for read in (opened.read, opened.__next__):
+        with pytest.raises(ValueError, match="get it again"):
+            read()
+
+
+def test_an_interrupted_read_leaves_no_gap(photos: Bucket) -> None:
+    def interrupt(done: int, _total: int | None) -> None:
+        if done > 1_000_000:
+            raise KeyboardInterrupt
+
+    photos.put("a", LARGE)
+    with photos.get("a", progress=interrupt) as opened:
+        with pytest.raises(KeyboardInterrupt):
+            opened.read()
+        with pytest.raises(ValueError, match="interrupted"):
+            opened.read(1)
 
 
 def test_saving_a_file(photos: Bucket, store: FakeStore, tmp_path: Path) -> None:

@@ -68,6 +68,17 @@ def test_reads_go_on_where_they_broke_off(photos: Bucket, store: FakeStore) -> N
     assert offsets == sorted(offsets)
 
 
+def test_a_read_that_failed_can_be_repeated_without_a_gap(photos: Bucket, store: FakeStore) -> None:
+    photos.put("a", LARGE)
+    store.cuts.append(1_000_000)
+    opened = photos.get("a")
+    photos.put("a", LARGE[::-1])
+    with pytest.raises(PreconditionFailed):
+        opened.read()
+    photos.put("a", LARGE)
+    assert opened.read() == LARGE
+
+
 def test_a_read_does_not_go_on_in_another_object(photos: Bucket, store: FakeStore) -> None:
     photos.put("a", LARGE)
     store.cuts.append(1_000_000)

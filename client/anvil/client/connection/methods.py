@@ -9,9 +9,11 @@ from typing import Final, Generic, TypeVar
 from google.protobuf.message import Message
 
 from anvil.client import protocol as pb
+from anvil.client.connection.pieces import read_piece
 
 Q = TypeVar("Q", bound=Message)
-R = TypeVar("R", bound=Message)
+R = TypeVar("R")
+M = TypeVar("M", bound=Message)
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +25,7 @@ class Method(Generic[Q, R]):
     decode: Callable[[bytes], R]
 
 
-def _method(service: str, name: str, request: type[Q], response: type[R]) -> Method[Q, R]:
+def _method(service: str, name: str, request: type[Q], response: type[M]) -> Method[Q, M]:
     return Method(f"/anvil.v1.{service}/{name}", request, response.FromString)
 
 
@@ -35,7 +37,7 @@ LIST_BUCKETS: Final = _method("BucketService", "ListBuckets", pb.ListBucketsRequ
 DELETE_BUCKET: Final = _method("BucketService", "DeleteBucket", pb.DeleteBucketRequest, pb.DeleteBucketResponse)
 
 PUT_OBJECT: Final = _method("ObjectService", "PutObject", pb.PutObjectRequest, pb.PutObjectResponse)
-GET_OBJECT: Final = _method("ObjectService", "GetObject", pb.GetObjectRequest, pb.GetObjectResponse)
+GET_OBJECT: Final = Method("/anvil.v1.ObjectService/GetObject", pb.GetObjectRequest, read_piece)
 HEAD_OBJECT: Final = _method("ObjectService", "HeadObject", pb.HeadObjectRequest, pb.Object)
 LIST_OBJECTS: Final = _method("ObjectService", "ListObjects", pb.ListObjectsRequest, pb.ListObjectsResponse)
 DELETE_OBJECT: Final = _method("ObjectService", "DeleteObject", pb.DeleteObjectRequest, pb.DeleteObjectResponse)

@@ -25,7 +25,7 @@ from anvil.client.connection.methods import GET_ACCESS_TOKEN, Method
 from anvil.client.errors import AnvilError, TimedOut, error_of_status
 
 Q = TypeVar("Q", bound=Message)
-R = TypeVar("R", bound=Message)
+R = TypeVar("R")
 
 _END: Final[Any] = vars(grpc.aio)["EOF"]  # stubs of gRPC do not know it
 

@@ -2,24 +2,28 @@
 
 from __future__ import annotations
 
+import io
 import os
 import secrets
-from collections.abc import Sequence
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
 
 from anvil.client import protocol as pb
 from anvil.client.connection.methods import GET_OBJECT
+from anvil.client.connection.pieces import Piece
 from anvil.client.connection.transport import Download
 from anvil.client.errors import AnvilError, DataLoss
 from anvil.client.operations.bodies import Progress
 from anvil.client.operations.conversions import object_info
 from anvil.client.operations.session import Attempts, Session
 
-_Download: TypeAlias = Download[pb.GetObjectRequest, pb.GetObjectResponse]
+_Download: TypeAlias = Download[pb.GetObjectRequest, Piece]
+_Take: TypeAlias = Callable[[memoryview], object]
 
-_MESSAGES_AT_ONCE: Final = 8
-"""Waited for together where nobody wants to see them one by one."""
+_NOTHING: Final = memoryview(b"")
+_SAVED_AT_ONCE: Final = 4 << 20
+"""Bytes that are waited for together where nobody wants to see them come."""
 
 
 class Reading:
@@ -29,67 +33,99 @@ class Reading:
         self, session: Session, request: pb.GetObjectRequest, progress: Progress | None, begun: _Begun
     ) -> None:
         """Use `open_object`."""
-        self.info = object_info(begun.first.object)
+        self.info = object_info(begun.first.rest.object)
         self._session = session
         self._request = request
         self._progress = progress
         self._attempts = Attempts(session)
         self._download: _Download | None = begun.download
         self._start, self._end = _part(request, self.info.size)
-        self._position = self._start
-        self._held = self._received(begun.first.data)
-        self._closed = False
+        self._held = begun.first.data
+        """Received, and not yet given out."""
+        self._position = self._start + len(self._held)
+        self._given_up = False
+        """Whether some bytes will never be given out."""
+        self._note_progress(self._start)
 
-    async def chunk(self, *, large: bool = False) -> bytes:
+    async def chunk(self) -> bytes:
         """The next bytes; none at the end."""
-        if self._held:
-            held, self._held = self._held, b""
-            return held
-        most = _MESSAGES_AT_ONCE if large and self._progress is None else 1
-        while self._position < self._end:
-            if self._closed:
-                raise ValueError("this object was closed; get it again")
-            try:
-                data = await self._more(most)
-            except AnvilError as error:
-                self._download = None
-                await self._attempts.after(error)
-                continue
-            if data:
-                return self._received(data)
-        return b""
-
-    async def _more(self, most: int) -> bytes:
-        if self._download is None:
-            begun = await _begin(self._session, self._rest())
-            self._download = begun.download
-            return begun.first.data
-        messages = await self._session.waits.network(_read(self._download, most, self._end - self._position))
-        if not messages and not self._closed:
-            raise DataLoss(f"{self.info.key!r} ended after {self._position} of {self._end} bytes")
-        return messages[0].data if len(messages) == 1 else b"".join([message.data for message in messages])
-
-    def _received(self, data: bytes) -> bytes:
-        if data:
-            self._position += len(data)
-            self._attempts.progressed()
-            if self._progress is not None:
-                self._progress(self._position - self._start, self._end - self._start)
-        return data
+        return b"".join(await self._pieces(1))
 
     async def read(self, size: int | None = -1) -> bytes:
         """So many bytes, or up to the end. Fewer only at the end."""
-        everything = size is None or size < 0
-        chunks, missing = [], 0 if size is None else size
-        while everything or missing > 0:
-            chunk = await self.chunk(large=everything)
-            if not chunk:
-                break
-            if not everything and len(chunk) > missing:
-                chunk, self._held = chunk[:missing], chunk[missing:]
-            missing -= len(chunk)
-            chunks.append(chunk)
-        return chunks[0] if len(chunks) == 1 else b"".join(chunks)
+        held = self._held
+        left = len(held) + self._end - self._position
+        wanted = left if size is None or size < 0 else min(size, left)
+        if wanted <= len(held) and not self._given_up:
+            self._held = held[wanted:]
+            return bytes(held[:wanted])
+        whole = io.BytesIO(bytes(wanted))  # filled in place, and given out without a copy
+
+        def take(data: memoryview) -> None:
+            self._held = data[whole.write(data[: wanted - whole.tell()]) :] or _NOTHING
+
+        take(held)
+        try:
+            await self._receive(take, wanted - len(held))
+        except AnvilError:
+            self._held = memoryview(whole.getvalue()[: whole.tell()] + self._held)  # for who tries again
+            raise
+        return whole.getvalue()
+
+    async def _pieces(self, enough: int) -> list[memoryview]:
+        """The next ones, with about so many bytes; none at the end."""
+        pieces, self._held = [self._held] if self._held else [], _NOTHING
+        if not pieces:
+            await self._receive(pieces.append, enough)
+        return pieces
+
+    async def _receive(self, take: _Take, enough: int) -> None:
+        """Gives `take` at least so many bytes, or all that are left, in the transport's loop."""
+        goal = min(self._end, self._position + enough)
+        try:
+            while self._position < goal and not self._given_up:
+                await self._attempt(take, goal)
+        except BaseException as error:
+            if not isinstance(error, AnvilError):  # what was taken is lost with the caller
+                self._given_up, self._held = True, _NOTHING
+            raise
+        if self._given_up:
+            raise ValueError("this object was closed, or reading it was interrupted; get it again")
+
+    async def _attempt(self, take: _Take, goal: int) -> None:
+        before = self._position
+        try:
+            await self._session.waits.network(self._pour(take, goal if self._progress is None else before + 1))
+        except AnvilError as error:
+            self._download = None
+            self._note_progress(before)
+            if self._position < goal:
+                await self._attempts.after(error)
+        else:
+            self._note_progress(before)
+
+    async def _pour(self, take: _Take, goal: int) -> None:
+        download = self._download
+        while self._position < goal and not self._given_up:
+            if download is None:
+                download, piece = await _begin(self._session, self._rest())
+                self._download = download
+            elif came := await download.read():
+                [piece] = came
+            elif self._given_up:
+                return
+            else:
+                raise DataLoss(f"{self.info.key!r} ended after {self._position} of {self._end} bytes")
+            self._position += len(piece.data)
+            take(piece.data)
+        if download is not None and self._position >= self._end and not download.ended:
+            await download.read()  # how the call ends: one that is left open would be cancelled
+
+    def _note_progress(self, before: int) -> None:
+        if self._position > before:
+            self._attempts.progressed()
+            if self._progress is not None:
+                self._progress(self._position - self._start, self._end - self._start)
 
     async def save(self, path: str | os.PathLike[str]) -> None:
         """Under another name until it is complete. What is no file, like a pipe, is written to as it is."""
@@ -99,8 +135,8 @@ class Reading:
         partial = target if in_place else target.with_name(f".{secrets.token_hex(8)}.part")
         file = await disk(open, partial, "wb")
         try:
-            while chunk := await self.chunk(large=True):
-                await disk(file.write, chunk)
+            while pieces := await self._pieces(_SAVED_AT_ONCE):
+                await disk(file.writelines, pieces)
             await disk(file.close)
             if not in_place:
                 partial.replace(target)
@@ -111,7 +147,8 @@ class Reading:
             raise
 
     async def close(self) -> None:
-        self._closed, self._held = True, b""
+        if self._held or self._position < self._end:
+            self._given_up, self._held = True, _NOTHING
         download, self._download = self._download, None
         if download is not None and self._position < self._end:
             await self._session.waits.network(download.cancel())
@@ -131,7 +168,7 @@ async def open_object(session: Session, request: pb.GetObjectRequest, progress: 
     attempts = Attempts(session)
     while True:
         try:
-            begun = await _begin(session, request)
+            begun = await session.waits.network(_begin(session, request))
         except AnvilError as error:
             await attempts.after(error)
         else:
@@ -140,31 +177,20 @@ async def open_object(session: Session, request: pb.GetObjectRequest, progress: 
 
 class _Begun(NamedTuple):
     download: _Download
-    first: pb.GetObjectResponse
+    first: Piece
     """Describes the object, and may have data."""
 
 
 async def _begin(session: Session, request: pb.GetObjectRequest) -> _Begun:
+    """In the transport's loop."""
     download = session.transport.download(GET_OBJECT, request)
-
-    async def first() -> pb.GetObjectResponse:
-        messages = await download.read()
-        if not messages:
-            raise DataLoss(f"no answer for {request.key!r}")
-        start, end = _part(request, messages[0].object.size)
-        if len(messages[0].data) >= end - start:
-            await download.read()  # how the call ends: one that is left open would be cancelled
-        return messages[0]
-
-    return _Begun(download, await session.waits.network(first()))
-
-
-async def _read(download: _Download, most: int, missing: int) -> Sequence[pb.GetObjectResponse]:
-    """The next messages; with the last of the `missing` bytes also how the call ends."""
-    messages = await download.read(most)
-    if not download.ended and sum(len(message.data) for message in messages) >= missing:
-        await download.read()
-    return messages
+    came = await download.read()
+    if not came:
+        raise DataLoss(f"no answer for {request.key!r}")
+    start, end = _part(request, came[0].rest.object.size)
+    if len(came[0].data) >= end - start:
+        await download.read()  # how the call ends
+    return _Begun(download, came[0])
 
 
 def _is_special(path: Path) -> bool:
