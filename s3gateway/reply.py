@@ -109,6 +109,7 @@ class Reply:
                     break
                 # It waits for what the client has not taken of the piece before, which was not larger.
                 await self._pass_on({"type": "http.response.body", "body": piece, "more_body": True}, largest)
+                del piece  # as `ObjectStore.read` asks
         except ClientDisconnected:
             raise
         except Exception as error:

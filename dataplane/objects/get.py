@@ -106,6 +106,7 @@ class Reading:
                 async with aclosing(self._shards.read(extent.blob, extent.start, extent.stop)) as pieces:
                     async for piece in pieces:
                         yield piece if decrypt is None else decrypt(piece)
+                        del piece
         finally:
             self.under_way.end(read)
 

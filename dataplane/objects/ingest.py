@@ -137,14 +137,15 @@ class _BlobIntake:
         self._pieces: list[Piece] = []
         self._held = 0
         self._size = 0
+        self._announced = body.length or 0
 
     async def add(self, pieces: Sequence[Piece]) -> None:
-        """A segment leaves when more than one is there: only then it is known not to be the last."""
+        """A segment leaves when it is known not to be the last: more has come, or more was announced."""
         for piece in pieces:
             _keep(self._pieces, piece)
             self._held += len(piece)
             self._size += len(piece)
-        while self._held > self._segment_bytes:
+        while self._held > self._segment_bytes or (self._held == self._segment_bytes and self._size < self._announced):
             await self._write(self._cut(), last=False)
 
     async def finish(self) -> StoredBody:
@@ -182,5 +183,7 @@ class _BlobIntake:
                 break
             taken.append(piece)
             missing -= len(piece)
+        else:
+            self._pieces = []
         self._held -= self._segment_bytes
         return b"".join(taken)

@@ -111,8 +111,8 @@ class ObjectStore:
     def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
         """The plain bytes [start, stop) of an opened version, verified, in pieces of at most one segment.
 
-        Close the iterator (`aclose`) where it is not read to its end. Raises `ObjectDamaged`,
-        `EncryptionKeyMissing`.
+        Close the iterator (`aclose`) where it is not read to its end. Let go of a piece before asking for the next,
+        which is then decrypted into warm memory. Raises `ObjectDamaged`, `EncryptionKeyMissing`.
         """
         return self._reading.read(version, start, stop)
 

@@ -93,6 +93,7 @@ class ShardReader:
                 async for piece in pieces:
                     came += 1
                     yield piece
+                    del piece
             ranges = ranges[came:]
             if not ranges:
                 return
@@ -135,6 +136,7 @@ class ShardReader:
                             break
             while came < len(ranges) and (cached := spans.at_once(ranges[came : came + 1])) is not None:
                 yield cached
+                del cached  # its memory, still in the CPU's caches, serves the next segment of any read
                 came += 1
                 if came < len(ranges):
                     await asyncio.sleep(0)  # a client that takes everything at once never makes the reply wait

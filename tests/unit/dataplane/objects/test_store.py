@@ -27,6 +27,7 @@ from dataplane.contracts import (
 )
 from dataplane.errors import (
     BadDigest,
+    IncompleteBody,
     InvalidArgument,
     MarkerNotAllowed,
     MetadataUnavailable,
@@ -400,3 +401,29 @@ async def test_shards_that_are_read_for_long_are_asked_for(tmp_path: Path, metad
         await reading.aclose()
         await engine.objects.keep_what_is_read()
         assert len(metadata.postponed) == 2
+
+
+@pytest.mark.parametrize("announced", [True, False])
+@pytest.mark.parametrize("size", [2 * MIB, 2 * MIB + 1])
+async def test_pieces_that_end_with_segments(
+    tmp_path: Path, metadata: MemoryMetadata, size: int, announced: bool
+) -> None:
+    bucket, data = metadata.bucket(), data_of(size)
+    async with running_engine(tmp_path, metadata) as engine:
+        await engine.objects.put(bucket, "key", MemoryBody(data, piece_bytes=MIB // 2, announced=announced), PLAIN)
+        assert await engine.read_all(await engine.objects.open(bucket, "key")) == data
+
+
+async def test_a_body_that_ends_with_a_segment_and_too_early_is_not_stored(
+    tmp_path: Path, metadata: MemoryMetadata
+) -> None:
+    class ShortBody(MemoryBody):
+        length = 3 * MIB
+
+    bucket, body = metadata.bucket(), ShortBody(data_of(2 * MIB), piece_bytes=MIB, verdict=IncompleteBody(3, 2))
+    async with running_engine(tmp_path, metadata) as engine:
+        with pytest.raises(IncompleteBody):
+            await engine.objects.put(bucket, "key", body, PLAIN)
+        with pytest.raises(NoSuchKey):
+            await engine.objects.open(bucket, "key")
+    assert engine.stores.shard_files() == engine.stores.temporary_files() == []
