@@ -65,7 +65,11 @@ class FrameSplitter:
         while position < end:
             if self._left:
                 taken = min(self._left, end - position)
-                yield from self._pass(view[position : position + taken])
+                self._left -= taken
+                kind, flags, stream = self._head
+                if kind == DATA:
+                    yield kind, flags, stream, view[position : position + taken], self._opened, not self._left
+                    self._opened = -1
                 position += taken
             elif self._partial or end - position < HEADER_BYTES:
                 taken = min(self._needed - len(self._partial), end - position)
@@ -77,8 +81,15 @@ class FrameSplitter:
                 length = self._begin(data, position)
                 kind, flags, stream = self._head
                 stop = position + HEADER_BYTES + length
-                if kind == DATA and length and stop <= end and not flags & PADDED:
-                    yield kind, flags, stream, view[position + HEADER_BYTES : stop], length, True
+                if kind == DATA and length and not flags & PADDED:
+                    self._left, self._opened = max(0, stop - end), -1
+                    if position + HEADER_BYTES < end:
+                        yield kind, flags, stream, view[position + HEADER_BYTES : stop], length, stop <= end
+                    else:
+                        self._opened = length
+                    position = stop
+                elif kind == HEADERS and stop <= end:
+                    yield kind, flags, stream, data[position:stop], length, True
                     position = stop
                 elif self._streams(length):
                     position += HEADER_BYTES
@@ -162,13 +173,6 @@ class FrameSplitter:
             return
         kind, flags, stream = self._head
         yield kind, flags, stream, b"", length, True
-
-    def _pass(self, view: memoryview) -> Iterator[Piece]:
-        self._left -= len(view)
-        kind, flags, stream = self._head
-        if kind == DATA:
-            yield kind, flags, stream, view, self._opened, not self._left
-            self._opened = -1
 
     def _whole(self, raw: bytes) -> Piece:
         kind, flags, stream = self._head

@@ -10,8 +10,9 @@ import asyncio
 import contextlib
 import functools
 import logging
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
+from types import CoroutineType
 from typing import Any, Final, NamedTuple, NoReturn
 
 import grpc
@@ -88,6 +89,7 @@ class Context:
 
     def __init__(self, call: DirectCall, metadata: Sequence[tuple[str, str | bytes]], kept: dict[str, Any]) -> None:
         self._call = call
+        self.write = call.send
         self._metadata = metadata
         self.kept = kept
         """What servicers have made of these metadata, but for the request id: calls with the same ones share it."""
@@ -116,12 +118,9 @@ class Context:
     async def send_initial_metadata(self, metadata: Iterable[tuple[str, str | bytes]]) -> None:
         self._call.send_head(metadata)
 
-    def write(self, reply: Any) -> Awaitable[None]:
-        return self._call.send(reply)
-
-    async def write_only(self, reply: Any) -> None:
-        """As `write`, where nothing was written before, and the call ends with it: both leave together."""
-        self._call.keep_for_end(reply)
+    def write_last(self, reply: Any) -> Awaitable[None]:
+        """As `write`, where the call ends with it: both leave together if they can."""
+        return self._call.send(reply, last=True)
 
     async def abort(
         self, code: grpc.StatusCode, details: str = "", trailing_metadata: Iterable[tuple[str, str | bytes]] = ()
@@ -159,7 +158,13 @@ class _Requests:
 class Method(NamedTuple):
     """All that calls with the same head have in common."""
 
-    handler: Any
+    behaviour: Callable[[Any, Context], Any]
+    decode: Callable[[grpc_wire.Message], Any] | None
+    encode: Callable[[Any], bytes] | None
+    many: bool
+    """Whether it takes a stream of messages."""
+    streams: bool
+    """Whether it answers with one."""
     in_pieces: bool
     """Whether it takes long messages as the pieces that they came in."""
     timeout_seconds: float | None
@@ -174,8 +179,16 @@ def known_method(head: RequestHead) -> Method | None:
 def method_of(stream: Stream, handler: Any) -> Method:
     head = stream.head
     metadata = tuple(grpc_wire.call_metadata(head.headers, stream.client_address, head.scheme))
-    timeout_seconds, in_pieces = grpc_wire.find_timeout(head.headers), takes_pieces(handler.request_deserializer)
-    method = head.kept[_METHOD] = Method(handler, in_pieces, timeout_seconds, metadata)
+    method = head.kept[_METHOD] = Method(
+        behaviour=handler.unary_unary or handler.unary_stream or handler.stream_unary or handler.stream_stream,
+        decode=handler.request_deserializer,
+        encode=handler.response_serializer,
+        many=handler.request_streaming,
+        streams=handler.response_streaming,
+        in_pieces=takes_pieces(handler.request_deserializer),
+        timeout_seconds=grpc_wire.find_timeout(head.headers),
+        metadata=metadata,
+    )
     return method
 
 
@@ -184,32 +197,31 @@ class DirectCall:
 
     def __init__(self, stream: Stream, method: Method, limits: Limits, partial: PartialMessages) -> None:
         self._stream = stream
-        self._handler, in_pieces, self._timeout_seconds, metadata = method
+        self._method = method
+        metadata = method.metadata
         self._limits = limits
-        self._messages = RequestMessages(stream, limits, partial, in_pieces=in_pieces)
+        self._messages = RequestMessages(stream, limits, partial, in_pieces=method.in_pieces)
         self._refusal: grpc_wire.GrpcRefusal | None = None
-        self._only: tuple[bytes, bytes | memoryview] | None = None
-        """The one reply of a call that has no others, which leaves with the end: a few bytes, and those behind them."""
-        self._task: asyncio.Task[Any] | None = None
+        self._last: tuple[bytes, bytes | memoryview] | None = None
+        """The reply that leaves with the end: a few bytes, and those behind them."""
         self._cancelled = False
         if request_id := stream.head.request_id:
             metadata = (*metadata, (_REQUEST_ID, request_id.decode()))
         self._metadata = metadata
 
     async def run(self) -> None:
-        self._task = asyncio.current_task()
         self._stream.when_lost = self._cancel
         try:
-            if self._timeout_seconds is None:
+            if self._method.timeout_seconds is None:
                 await self._answer()
             else:
-                async with asyncio.timeout(self._timeout_seconds):
+                async with asyncio.timeout(self._method.timeout_seconds):
                     await self._answer()
         except TimeoutError:
             raise grpc_wire.GrpcRefusal(grpc_wire.DEADLINE_EXCEEDED, "Deadline Exceeded") from None
         except asyncio.CancelledError:
-            if self._cancelled and self._task is not None:
-                self._task.uncancel()
+            if self._cancelled:
+                self._stream.task.uncancel()
             if self._refusal is not None:
                 raise self._refusal from None
             if not self._stream.gone:
@@ -219,9 +231,9 @@ class DirectCall:
 
     def _cancel(self) -> None:
         """Unless the call itself has brought the stream to its end, and goes on to its own."""
-        if not self._cancelled and self._task is not None and self._task is not asyncio.current_task():
+        if not self._cancelled and self._stream.task is not asyncio.current_task():
             self._cancelled = True
-            self._task.cancel()
+            self._stream.task.cancel()
 
     def refuse(self, refusal: grpc_wire.GrpcRefusal) -> None:
         """Ends the call from our side."""
@@ -241,7 +253,14 @@ class DirectCall:
         # not when garbage is collected.
         context = Context(self, self._metadata, stream.head.kept)
         try:
-            await self._behave(context)
+            asked = _Requests(self._messages, self._method.decode, self) if self._method.many else await self._request()
+            replies = self._method.behaviour(asked, context)
+            if not self._method.streams:
+                self._last = self._encoded(await replies)
+            elif isinstance(replies, CoroutineType):  # written with context.write()
+                await replies
+            else:
+                await self._send_all(replies)
         except grpc.aio.AbortError:
             pass
         except (ClientGone, grpc_wire.GrpcRefusal):
@@ -253,67 +272,50 @@ class DirectCall:
         finally:
             self._messages.close()
         code, trailing = context.code(), grpc_wire.encode_metadata(context.trailing)
-        if self._only is not None and code in (None, grpc.StatusCode.OK):
-            if not context.details() and stream.answer(_HEAD, *self._only, _SUCCEEDED + literals(trailing)):
+        if self._last is not None and code in (None, grpc.StatusCode.OK):
+            if not context.details() and stream.answer(_HEAD, *self._last, _SUCCEEDED + literals(trailing)):
                 return
             if not stream.reply_begun:
                 stream.send_head(_HEAD)
-            await stream.write_with_head(*self._only)
+            await stream.write_with_head(*self._last)
         status = grpc_wire.status_trailers((code or grpc.StatusCode.OK).value[0], context.details())
         await end_call(stream, [*status, *trailing])
 
-    async def _behave(self, context: Context) -> None:
-        handler = self._handler
-        decode = handler.request_deserializer
-        asked: Any
-        if handler.request_streaming:
-            asked = _Requests(self._messages, decode, self)
-        elif (asked := await self._messages.next()) is None:
+    async def _request(self) -> Any:
+        """Of a method that takes one."""
+        message, decode = await self._messages.next(), self._method.decode
+        if message is None:
             raise grpc_wire.GrpcRefusal(grpc_wire.INTERNAL, "the call ended without a message")
-        elif decode is not None:
-            asked = decode(asked)
-        if not handler.response_streaming:
-            behave = handler.stream_unary if handler.request_streaming else handler.unary_unary
-            self.keep_for_end(await behave(asked, context))
-            return
-        behave = handler.stream_stream if handler.request_streaming else handler.unary_stream
-        replies = behave(asked, context)
-        if hasattr(replies, "__aiter__"):
-            async with contextlib.aclosing(replies):
-                async for reply in replies:
-                    await self.send(reply)
-        else:  # written with context.write()
-            await replies
+        return message if decode is None else decode(message)
+
+    async def _send_all(self, replies: AsyncGenerator[Any, None]) -> None:
+        async with contextlib.aclosing(replies):
+            async for reply in replies:
+                await self.send(reply)
 
     def send_head(self, metadata: Iterable[tuple[str, str | bytes]]) -> None:
         self._stream.send_head([*HEAD, *grpc_wire.encode_metadata(metadata)])
 
-    async def send(self, reply: Any) -> None:
-        """Waits while the client does not read."""
+    async def send(self, reply: Any, *, last: bool = False) -> None:
+        """Waits while the client does not read. So does a long `last` one: its servicer counts the memory till then."""
+        stream = self._stream
         head, data = self._encoded(reply)
+        if last and (not data or stream.takes(head, data)):
+            self._last = head, data
+            return
         try:
-            if not self._stream.reply_begun:
-                self._stream.send_head(_HEAD)
-            await self._stream.write_with_head(grpc_wire.message_head(len(head) + len(data)) + head, data)
+            if not stream.reply_begun:
+                stream.send_head(_HEAD)
+            await stream.write_with_head(head, data)
         except ClientGone:
             raise asyncio.CancelledError from None
 
-    def keep_for_end(self, reply: Any) -> None:
-        """For a reply that none came before and none follows."""
-        head, data = self._encoded(reply)
-        size = len(head) + len(data)
-        prefix = grpc_wire.message_head(size)
-        if size < COPIED_BYTES:
-            self._only = (prefix + head + data, b"")
-        else:
-            self._only = (prefix + head, data) if data else (prefix, head)
-
     def _encoded(self, reply: Any) -> tuple[bytes, bytes | memoryview]:
-        """The bytes of a message, in two parts."""
+        """A message as it is sent: a few bytes, and of a long one the many behind them."""
         if isinstance(reply, LongMessage):
             head, data = reply
         else:
-            encode = self._handler.response_serializer
+            encode = self._method.encode
             head, data = reply if encode is None else encode(reply), b""
         size, most = len(head) + len(data), self._limits.grpc_message_bytes
         if size > most:
@@ -322,4 +324,7 @@ class DirectCall:
                     grpc_wire.RESOURCE_EXHAUSTED, f"the reply has {size} bytes, at most {most} are allowed"
                 )
             )
-        return head, data
+        prefix = grpc_wire.message_head(size)
+        if size < COPIED_BYTES:
+            return prefix + head + data, b""
+        return (prefix + head, data) if data else (prefix, head)

@@ -65,6 +65,7 @@ _ID_BYTES: Final = 16
 _ID_FIELD: Final = b"\0" + bytes((len(REQUEST_ID),)) + REQUEST_ID + bytes((_ID_BYTES,))
 _PLAIN = re.compile(rb"[!-~]+\Z").match
 _frame_header = struct.Struct(">HBBBI").pack
+_short_frame_header = struct.Struct(">xHBBI").pack
 _setting = struct.Struct(">HI")
 Buffers = list[bytes | memoryview]
 
@@ -194,6 +195,8 @@ class ServerConnection:
 
     def receive(self, kind: int, flags: int, stream_id: int, raw: bytes | memoryview) -> Event | None:
         """A whole frame with its header, other than DATA and WINDOW_UPDATE, which have methods of their own."""
+        if kind == HEADERS and flags & (END_HEADERS | PADDED | _PRIORITY) == END_HEADERS and stream_id:
+            return self._headers_received(flags, stream_id, bytes(raw[HEADER_BYTES:]))
         if kind in (HEADERS, CONTINUATION):
             return self._header_frame(kind, flags, stream_id, raw)
         payload = bytes(raw[HEADER_BYTES:])
@@ -431,10 +434,41 @@ class ServerConnection:
         self._output += data
         return True
 
-    def write_data(self, stream_id: int, data: memoryview, buffers: Buffers, *, end: bool, head: bytes = b"") -> None:
-        """Appends DATA frames to `buffers`, views and no copies. `data` fits into `send_window`, with a short `head`
-        that goes before it."""
+    def frame_for(self, stream_id: int, size: int) -> bytes:
+        """The header of one DATA frame that the caller sends at once. b"": the peer has no room for such a frame, or
+        something has collected inside that goes first."""
+        stream = self.streams[stream_id]
+        if self._output or size > min(stream.outbound, self.outbound_flow_control_window, self.max_outbound_frame_size):
+            return b""
+        stream.outbound -= size
+        self.outbound_flow_control_window -= size
+        return _frame_header(size >> 8, size & 0xFF, DATA, 0, stream_id)
+
+    def write_reply(self, stream_id: int, headers: bytes, data: bytes, trailers: bytes) -> bool:
+        """As `write_small`, for all of a short reply, between two blocks of `literals`."""
         stream = self._sendable(stream_id)
+        size = len(data)
+        room = min(stream.outbound, self.outbound_flow_control_window)
+        if size > room or len(headers) + size + len(trailers) >= DEFAULT_FRAME_BYTES:
+            return False
+        self.outbound_flow_control_window -= size
+        headers = self._encoder.encode(headers)
+        self._output += b"".join(
+            (
+                _short_frame_header(len(headers), HEADERS, END_HEADERS, stream_id), headers,
+                _short_frame_header(size, DATA, 0, stream_id), data,
+                _short_frame_header(len(trailers), HEADERS, END_HEADERS | END_STREAM, stream_id), trailers,
+            )
+        )  # fmt: skip
+        self._sending_ends(stream_id, stream)
+        return True
+
+    def write_data(self, stream_id: int, data: memoryview, buffers: Buffers, *, end: bool, head: bytes = b"") -> None:
+        """Appends what has collected inside to `buffers`, then DATA frames: views and no copies. `data` fits into
+        `send_window`, with a short `head` that goes before it."""
+        stream = self._sendable(stream_id)
+        if self._output:
+            buffers.append(self.take_output())
         size = len(data)
         stream.outbound -= size + len(head)
         self.outbound_flow_control_window -= size + len(head)

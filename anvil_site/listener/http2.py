@@ -28,6 +28,7 @@ from anvil_site.listener.frames import (
     DATA,
     END_STREAM,
     HEADER_BYTES,
+    HEADERS,
     PING,
     PRIORITY,
     SETTINGS,
@@ -231,6 +232,10 @@ class Http2Protocol(asyncio.Protocol):
             for kind, flags, stream_id, piece, length, complete in self._splitter.feed(data):
                 if kind == DATA:
                     self._data(flags, stream_id, memoryview(piece), length, complete)
+                elif kind == HEADERS:
+                    event = self.connection.receive(kind, flags, stream_id, piece)
+                    if event is not None:
+                        self._handle(event)
                 elif kind == WINDOW_UPDATE:
                     self._window_update(stream_id, piece)
                 else:
@@ -355,6 +360,7 @@ class Http2Protocol(asyncio.Protocol):
             task = self.loop.create_task(coroutine, context=contextvars.Context())
         else:
             task = self.loop.create_task(coroutine)
+        stream.task = task
         self._state.tasks.add(task)
         task.add_done_callback(self._state.tasks.discard)
 

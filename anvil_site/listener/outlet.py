@@ -59,51 +59,59 @@ class Outlet:
             self._queue.append(stream)
         self.pump()
 
-    def send_at_once(self, stream: Sender, data: bytes, *, stays: bool = False) -> bool:
-        """For a few bytes of a stream that has nothing else to send. False: others wait, or the peer has no room.
-
-        `stays`: until the caller has added the end of the reply.
-        """
+    def send_at_once(self, stream: Sender, data: bytes) -> bool:
+        """For a few bytes of a stream that has nothing else to send. False: others wait, or the peer has no room."""
         if self._queue or self._paused or not self._connection.write_small(stream.id, data):
             return False
         self._buffered_bytes += len(data)
         self.sent_bytes += len(data)
-        if stays:
-            return True
+        self.leave_soon()
+        return True
+
+    def send_reply(self, stream: Sender, headers: bytes, data: bytes, trailers: bytes) -> bool:
+        """The same for all of a short reply. The caller sees to it that it leaves."""
         if self._buffered_bytes >= FLUSH_BYTES:
             self.flush()
-        else:
-            self.touch()
+        if self._queue or self._paused or not self._connection.write_reply(stream.id, headers, data, trailers):
+            return False
+        self._buffered_bytes += len(data)
+        self.sent_bytes += len(data)
         return True
 
     def takes(self, stream: Sender, head_bytes: int, data_bytes: int) -> bool:
-        """Whether `send_at_once` would take the head alone, or `send_long` both."""
-        size, connection = head_bytes + data_bytes, self._connection
-        most = connection.max_outbound_frame_size
-        if data_bytes:
-            most = max(self._quantum_bytes, LONE_BYTES + head_bytes)
-        if self._queue or size > most:
+        """Whether `send_long` may follow: nobody waits, and the peer has room."""
+        size = head_bytes + data_bytes
+        if self._queue or (data_bytes > LONE_BYTES and size > self._quantum_bytes):
             return False
         if self._buffered_bytes >= FLUSH_BYTES:
             self.flush()
-        return not self._paused and size <= connection.send_window(stream.id)
+        return not self._paused and size <= self._connection.send_window(stream.id)
 
-    def send_long(self, stream: Sender, head: bytes, data: memoryview, *, stays: bool = False) -> bool:
-        """The same for many bytes, which are not copied, with a few before them."""
-        size = len(head) + len(data)
-        if not self.takes(stream, len(head), len(data)):
-            return False
-        self._collect_control()
+    def send_long(self, stream: Sender, head: bytes, data: memoryview) -> None:
+        """Many bytes, which are not copied, with a few before them. The caller sees to it that they leave."""
         self._connection.write_data(stream.id, data, self._buffers, end=False, head=head)
+        size = len(head) + len(data)
         self._buffered_bytes += size
         self.sent_bytes += size
-        if stays:
-            return True
+
+    def send_alone(self, stream: Sender, head: bytes, data: bytes | memoryview) -> bool:
+        """The usual case of a large reply, in few steps: enough for a write of its own, in one frame, and nothing else
+        waits. False: it is not so."""
+        size = len(head) + len(data)
+        if self._queue or self._buffers or self._paused or not FLUSH_BYTES <= len(data) <= LONE_BYTES:
+            return False
+        if self._transport.is_closing() or not (header := self._connection.frame_for(stream.id, size)):
+            return False
+        self.sent_bytes += size
+        self._transport.writelines((header + head, data))
+        return True
+
+    def leave_soon(self) -> None:
+        """At once where much has come together, else at the end of this turn of the loop."""
         if self._buffered_bytes >= FLUSH_BYTES:
             self.flush()
         else:
             self.touch()
-        return True
 
     def forget(self, stream: Sender) -> None:
         if stream.queued:
@@ -135,7 +143,6 @@ class Outlet:
             count = min(len(stream.unsent), connection.send_window(stream.id), most)
             if count <= 0:
                 continue
-            self._collect_control()
             data = stream.unsent
             ends = stream.unsent_ends and count == len(data)
             connection.write_data(stream.id, data[:count], self._buffers, end=ends)
@@ -149,7 +156,6 @@ class Outlet:
 
     def end(self, stream: Sender) -> None:
         """END_STREAM in a DATA frame without bytes, which needs no window."""
-        self._collect_control()
         self._connection.write_data(stream.id, memoryview(b""), self._buffers, end=True)
         self.touch()
 
@@ -162,7 +168,8 @@ class Outlet:
         if self._flush_handle is not None:
             self._flush_handle.cancel()
             self._flush_handle = None
-        self._collect_control()
+        if output := self._connection.take_output():
+            self._buffers.append(output)
         if not self._buffers:
             return
         buffers, self._buffers, self._buffered_bytes = self._buffers, [], 0
@@ -174,9 +181,3 @@ class Outlet:
             self._transport.write(b"".join(buffers))
         else:
             self._transport.writelines(buffers)
-
-    def _collect_control(self) -> None:
-        """What h2 has made ready goes before the DATA that follows."""
-        output = self._connection.take_output()
-        if output:
-            self._buffers.append(output)

@@ -53,6 +53,8 @@ class Stream:
         """Reset by either side, or the connection is lost."""
         self.when_lost: Callable[[], object] | None = None
         """Called then, where the handler does not wait for it."""
+        self.task: asyncio.Task[None]
+        """That of its handler."""
         self.handler_done = False
         self.moved_seconds = owner.now()
         """When bytes last moved, or when we began to wait for that."""
@@ -74,7 +76,8 @@ class Stream:
             self._drop(len(piece))
         else:
             self._inbox.put(piece)
-            self._wake()
+            if self._waiting:
+                self._wake()
 
     def end_of_request(self) -> None:
         expected = self.head.content_length
@@ -82,8 +85,10 @@ class Stream:
             self._malformed()
             return
         self.request_ended = True
-        self._wake()
-        self._owner.settle(self)
+        if self._waiting:
+            self._wake()
+        if self.handler_done:
+            self._owner.settle(self)
 
     def _malformed(self) -> None:
         """The body is not as long as content-length says (RFC 9113, 8.1.1)."""
@@ -118,7 +123,7 @@ class Stream:
 
     async def read_pieces(self) -> Sequence[memoryview | bytearray]:
         """The same without a copy. Pieces are changed by nobody any more."""
-        if not self._asked:
+        if not self._asked and not self.request_ended:
             self._ask()
         while True:
             if self.gone:
@@ -138,13 +143,14 @@ class Stream:
         """The body is wanted: from now on the peer may send ahead, if there is more than it may anyway."""
         self._asked = True
         limits, expected = self._owner.limits, self.head.content_length
-        if not self.request_ended and (expected is None or expected > limits.unasked_bytes):
+        if expected is None or expected > limits.unasked_bytes:
             self._connection.widen(self.id, limits.stream_window_bytes)
             self._send_control()
 
     def _send_control(self) -> None:
+        """At once: the peer may wait for this window, and can send while the reader works."""
         if self._connection.has_output:
-            self._owner.outlet.touch()
+            self._owner.outlet.flush()
 
     @property
     def at_end(self) -> bool:
@@ -207,34 +213,47 @@ class Stream:
         """The same for `data` with a few bytes before it, which do not cost a copy of all the others.
 
         Many bytes have left when it returns: the next ones would only wait in memory, and get cold there."""
+        outlet, free = self._owner.outlet, not self.unsent and not self.reply_ended
         if len(data) < COPIED_BYTES:
             whole = head + data if data else head
-            if self.unsent or self.gone or self.reply_ended or not self._owner.outlet.send_at_once(self, whole):
+            if not (free and outlet.send_at_once(self, whole)):
                 await self.write(whole)
-        else:
-            if self.unsent:
-                await self._drained()
-            self._check_open()
-            view = memoryview(data)
-            if not self._owner.outlet.send_long(self, head, view):
-                self._behind = view
-                await self.write(head)
+        elif not (free and outlet.send_alone(self, head, data)):
+            await self._write_long(head, memoryview(data))
         self.moved_seconds = self._owner.now()
         if self.unsent and len(head) + len(data) >= COPIED_BYTES:
             await self._drained()
 
-    def answer(self, headers: Headers, head: bytes, data: bytes | memoryview, trailers: Headers) -> bool:
-        """A whole reply in one write; `data`, if there is any, without a copy. False: the peer has no room for it now,
-        or others wait."""
-        outlet = self._owner.outlet
-        if self.reply_begun or self.gone or self.reply_ended or not outlet.takes(self, len(head), len(data)):
-            return False
-        self._connection.send_block(self.id, headers, end=False)
-        if data:
-            outlet.send_long(self, head, memoryview(data), stays=True)
+    async def _write_long(self, head: bytes, data: memoryview) -> None:
+        if self.unsent:
+            await self._drained()
+        self._check_open()
+        if self.takes(head, data):
+            self._owner.outlet.send_long(self, head, data)
+            self._owner.outlet.leave_soon()
         else:
-            outlet.send_at_once(self, head, stays=True)
-        self._connection.send_block(self.id, trailers, end=True)
+            self._behind = data
+            await self.write(head)
+
+    def takes(self, head: bytes, data: bytes | memoryview) -> bool:
+        """Whether many bytes, with a few before them, could leave now."""
+        if self.unsent or self.reply_ended or len(head) >= COPIED_BYTES:  # such a head may need several frames
+            return False
+        return self._owner.outlet.takes(self, len(head), len(data))
+
+    def answer(self, headers: bytes, head: bytes, data: bytes | memoryview, trailers: bytes) -> bool:
+        """All that is missing of a reply in one write: `headers`, unless it has begun, `head`, `data` without a copy,
+        `trailers`. Blocks are of `literals`. False: the peer has no room for it now, or others wait."""
+        if self.reply_ended:
+            return False
+        outlet = self._owner.outlet
+        if data or self.reply_begun or not outlet.send_reply(self, headers, head, trailers):
+            if not self.takes(head, data):
+                return False
+            if not self.reply_begun:
+                self._connection.send_block(self.id, headers, end=False)
+            outlet.send_long(self, head, memoryview(data))
+            self._connection.send_block(self.id, trailers, end=True)
         self.reply_begun = True
         self._reply_complete()
         self._owner.reply_leaves()
@@ -277,13 +296,15 @@ class Stream:
 
     def _reply_complete(self) -> None:
         self.reply_ended = True
-        self._wake()
-        unread = self._inbox.clear()
+        if self._waiting:
+            self._wake()
+        unread = self._inbox.clear() if self._inbox.size else 0
         if not self.request_ended:
             self._drop(unread)
             if not self.gone:
                 self._owner.loop.call_later(self._owner.limits.linger_seconds, self.stop_request)
-        self._owner.settle(self)
+        if self.handler_done:
+            self._owner.settle(self)
 
     # -- end -----------------------------------------------------------------------------------------------------
 

@@ -6,6 +6,7 @@ protobuf copies them twice, once into its message and once out of it. Must not k
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 _BYTES = 2
@@ -33,11 +34,13 @@ class LongMessage(NamedTuple):
 
 def long_message(rest: bytes, field: int, data: bytes | memoryview) -> LongMessage:
     """`rest`: the other fields, serialized; `field`: the number of the one that has `data`, below 16."""
-    return LongMessage(rest + bytes((field << 3 | _BYTES,)) + _varint(len(data)), data)
+    return LongMessage(rest + _key_and_length(field, len(data)), data)
 
 
-def _varint(count: int) -> bytes:
-    octets = bytearray()
+@lru_cache(64)
+def _key_and_length(field: int, count: int) -> bytes:
+    """Most long messages have the same."""
+    octets = bytearray((field << 3 | _BYTES,))
     while count >= 0x80:
         octets.append(count & 0x7F | 0x80)
         count >>= 7

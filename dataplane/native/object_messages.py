@@ -76,7 +76,8 @@ def described(headers: messages.Headers, metadata: Mapping[str, str], storage_cl
 
 def headers_of_put(header: Any) -> dict[str, str]:
     """`header`: of a put, or what begins an upload: their fields have the same names."""
-    found = described(header.headers, header.metadata, header.storage_class)
+    says_more = header.HasField("headers") or header.storage_class or header.metadata
+    found = described(header.headers, header.metadata, header.storage_class) if says_more else {}
     if header.tags:
         found["x-amz-tagging"] = urlencode(header.tags)
     return found

@@ -5,7 +5,7 @@ Implements `dataplane.native.authorizer.Admitted` over the code of S3's operatio
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Sequence
+from collections.abc import Sequence
 
 from dataplane.contracts import BucketRecord, Deleted, DeleteItem, ObjectAttributes, ObjectVersion, UploadRecord
 from dataplane.errors import AccessDenied, CustomerKeyNeeded, DomainError, InvalidArgument, NoSuchUpload, WrongRegion
@@ -17,7 +17,7 @@ from dataplane.search.query import Query
 from dataplane.search.searches import Page, Searches
 from s3gateway.admission.memory import memory_of_reply, memory_of_stream
 from s3gateway.authorization.context import RequestContext
-from s3gateway.native.refusals import refusing, to_domain_error
+from s3gateway.native.refusals import raise_refusal, refusing, to_domain_error
 from s3gateway.operations.asked_acl import new_attributes, new_bucket_documents
 from s3gateway.operations.bucket_search import page_of, readable, searches_of
 from s3gateway.operations.buckets import delete_bucket, usable_buckets
@@ -86,22 +86,25 @@ class AdmittedCall:
 
     async def find_object(self, key: str = "", *, content: bool = False) -> ObjectVersion:
         call = self._call if not key else self._of_key(key)
-        with refusing(call):
+        try:
             if key:
                 check_key(key)
                 await call.authorization.learn_rules(call.bucket)
                 await call.authorization.before_look_up()
             version = await call.find_object(with_content=content)
-            link = version if is_link(version) else None
+            link = version if not version.size and is_link(version) else None
             if link is not None:
                 version = await read_target(call, call.bucket, link)
-            if is_customers(version.seal):
+            if version.seal is not None and is_customers(version.seal):
                 raise CustomerKeyNeeded(version.key)
             if content:
                 require_restored(call.settings, version)
             if version.seal is not None:
                 version = await unsealed(call, call.bucket, version, reads=content)
             return version if link is None else seen_through(link, version)
+        except Exception as error:
+            raise_refusal(call, error)
+            raise
 
     def _of_key(self, key: str) -> Call:
         """Each object of many is decided by itself, and several at the same time."""
@@ -122,8 +125,11 @@ class AdmittedCall:
 
     @property
     def searches(self) -> Searches:
-        with refusing(self._call):
+        try:
             return searches_of(self._call)
+        except Exception as error:
+            raise_refusal(self._call, error)
+            raise
 
     async def search(self, query: Query) -> Page:
         with refusing(self._call):
@@ -135,9 +141,12 @@ class AdmittedCall:
     async def new_attributes(self) -> ObjectAttributes:
         call = self._call
         headers = call.request.headers
-        with refusing(call):
+        try:
             attributes = await new_attributes(call, headers)
             return await sealed(call, headers, attributes) if asks_for_seal(headers, call.bucket) else attributes
+        except Exception as error:
+            raise_refusal(call, error)
+            raise
 
     async def open_upload(self, upload_id: str) -> tuple[UploadRecord | None, ObjectSeal | None]:
         call = self._call
@@ -187,12 +196,16 @@ class AdmittedCall:
         if version.inline is None:
             await self._call.hold(memory_of_reply(version.size, length, self._call.settings))
 
-    def received(self, count: int) -> Awaitable[None]:
+    async def received(self, count: int) -> None:
         self.received_bytes += count
-        self._call.flight.touch()
-        return self._call.flight.receive_slowly(count)
+        flight = self._call.flight
+        flight.touch()
+        if flight.traffic is not None and flight.traffic.upload is not None:
+            await flight.receive_slowly(count)
 
-    def sending(self, count: int) -> Awaitable[None]:
+    async def sending(self, count: int) -> None:
         self.sent_bytes += count
-        self._call.flight.touch()
-        return self._call.flight.send_slowly(count)
+        flight = self._call.flight
+        flight.touch()
+        if flight.traffic is not None and flight.traffic.download is not None:
+            await flight.send_slowly(count)

@@ -17,6 +17,7 @@ from dataplane.contracts import BucketRecord
 from dataplane.crypto.request_signing import encoded_path
 from dataplane.errors import DomainError, InvalidArgument, Overloaded
 from dataplane.native.authorizer import Wanted, Watchable
+from s3gateway.access_logs.lines import is_change
 from s3gateway.accounting import Outcome
 from s3gateway.admission.inflight import Ending, Flight, Flights
 from s3gateway.authorization.context import RequestContext
@@ -26,7 +27,7 @@ from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
 from s3gateway.http.stream import Message, RequestStream
 from s3gateway.native.admitted import AdmittedCall
-from s3gateway.native.refusals import refusing
+from s3gateway.native.refusals import raise_refusal, refusing
 from s3gateway.operations.call import Call
 from s3gateway.operations.object_list import VisibleObjects
 from s3gateway.routing.addressing import check_bucket_name, check_key
@@ -134,8 +135,11 @@ class _Admission:
                 raise Overloaded("The number of requests that this node serves at once")
             principal = wanted.caller.principal
             flight.belongs_to(principal.tenant_id, principal.tenant_name, principal.rates)
-            with refusing(call):
+            try:
                 await authorizer.allow(call)
+            except Exception as error:
+                raise_refusal(call, error)
+                raise
         except BaseException as error:
             self._end(error)
             raise
@@ -146,13 +150,16 @@ class _Admission:
     ) -> None:
         call, logs = self._call, self._authorizer.access_logs
         try:
-            with refusing(call):
+            try:
                 if error is not None:
                     raise error
                 if self._wanted.key:
                     call.authorization.after_handler()
-                if logs is not None:
+                if logs is not None and is_change(call.context.operation):
                     await logs.write_change(call.context, Response(200), self._admitted.received_bytes)
+            except Exception as refusal:
+                raise_refusal(call, refusal)
+                raise
         except BaseException as failure:
             self._end(failure)
             raise

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from types import TracebackType
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from typing import Final
 
 from dataplane import errors
@@ -55,26 +55,26 @@ def to_domain_error(error: S3Error, key: str = "") -> errors.DomainError:
     return errors.Unavailable(error.message) if error.status >= 500 else errors.BadInput(error.message)
 
 
-class refusing:
-    """Around what may be refused: domain errors come out, and none that tells who may not know which keys there are."""
+def raise_refusal(call: Call, error: Exception) -> None:
+    """Raises the domain error that stands for a refusal, and none that tells who may not know which keys there are.
 
-    __slots__ = ("_call",)
+    Returns where `error` may go on as it is."""
+    if not isinstance(error, (errors.DomainError, S3Error)):
+        return
+    failure = to_s3_error(error) if isinstance(error, errors.DomainError) else error
+    try:
+        call.authorization.hide_absence(failure)
+    except S3Error:
+        raise errors.AccessDenied from None
+    if isinstance(error, S3Error):
+        raise to_domain_error(error, call.context.key) from error
 
-    def __init__(self, call: Call) -> None:
-        self._call = call
 
-    def __enter__(self) -> None:
-        return None
-
-    def __exit__(
-        self, _kind: type[BaseException] | None, error: BaseException | None, _traceback: TracebackType | None
-    ) -> None:
-        if not isinstance(error, (errors.DomainError, S3Error)):
-            return
-        failure = to_s3_error(error) if isinstance(error, errors.DomainError) else error
-        try:
-            self._call.authorization.hide_absence(failure)
-        except S3Error:
-            raise errors.AccessDenied from None
-        if isinstance(error, S3Error):
-            raise to_domain_error(error, self._call.context.key) from error
+@contextmanager
+def refusing(call: Call) -> Iterator[None]:
+    """Around what may be refused. What every small call passes has an `except` of its own, which costs nothing."""
+    try:
+        yield
+    except Exception as error:
+        raise_refusal(call, error)
+        raise

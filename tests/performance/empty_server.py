@@ -49,13 +49,11 @@ class _Objects(objects_pb2_grpc.ObjectServiceServicer):
     async def GetObject(self, _request: messages.GetObjectRequest, context: Any) -> None:
         body = memoryview(self._body)
         if len(body) < LONG_BYTES:
-            await context.write_only(messages.GetObjectResponse(data=self._body))
-            return
-        if len(body) <= _MOST_BYTES:
-            await context.write_only(long_message(b"", _DATA, body))
+            await context.write_last(messages.GetObjectResponse(data=self._body))
             return
         for start in range(0, len(body), _MOST_BYTES):
-            await context.write(long_message(b"", _DATA, body[start : start + _MOST_BYTES]))
+            write = context.write if start + _MOST_BYTES < len(body) else context.write_last
+            await write(long_message(b"", _DATA, body[start : start + _MOST_BYTES]))
 
 
 def _app(body: bytes) -> Callable[[Any, Any, Any], Awaitable[None]]:

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import aclosing
 from typing import Any, Final
 
-from dataplane.contracts import Deleted, DeleteItem, ObjectVersion
+from dataplane.contracts import NO_CONDITIONS, Deleted, DeleteItem, ObjectVersion
 from dataplane.errors import DomainError, EntityTooLarge, InvalidArgument, PreconditionFailed
 from dataplane.guards import PutBefore
 from dataplane.native import object_messages as values
@@ -43,7 +43,8 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
         header = first.header
         values.require_key(header.key)
         token = values.token_of(header)
-        guards = values.guards_of(header.conditions, token)
+        guarded = token is not None or header.HasField("conditions")
+        guards = values.guards_of(header.conditions, token) if guarded else NO_CONDITIONS
         wanted = Wanted(caller, "PutObject", header.bucket, header.key, headers=values.headers_of_put(header))
         async with self._authorizer.admit(wanted) as admitted:
             body = MessageBody(first, requests, admitted)
@@ -127,28 +128,29 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
             start, stop = values.span_of(request.offset, request.length, version.size)
             first = messages.GetObjectResponse()
             values.describe_object(first.object, request.bucket, version)
+            write_last = getattr(context, "write_last", context.write)  # of our own server
             if version.inline is not None and stop - start <= values.MAX_PIECE_BYTES:
                 data = self._objects.inline_bytes(version)[start:stop]
-                write_only = getattr(context, "write_only", context.write)  # of our own server
                 await admitted.sending(stop - start)
                 if len(data) >= LONG_BYTES:
-                    await write_only(long_message(first.SerializeToString(), _DATA, data))
+                    await write_last(long_message(first.SerializeToString(), _DATA, data))
                 else:
                     first.data = data
-                    await write_only(first)
+                    await write_last(first)
                 return
             if start == stop:
-                await context.write(first)
+                await write_last(first)
                 return
-            await admitted.hold_for_read(version, stop - start)
-            rest = first.SerializeToString()
+            left, rest = stop - start, first.SerializeToString()
+            await admitted.hold_for_read(version, left)
             async with aclosing(self._objects.read(version, start, stop)) as pieces:
                 async for piece in pieces:
-                    for place in range(0, len(piece), values.MAX_PIECE_BYTES):
-                        part = memoryview(piece)[place : place + values.MAX_PIECE_BYTES]
+                    for part in (piece,) if len(piece) <= values.MAX_PIECE_BYTES else _cut(piece):
+                        left -= len(part)
                         await admitted.sending(len(part))
-                        await context.write(long_message(rest, _DATA, part))
+                        await (context.write if left else write_last)(long_message(rest, _DATA, part))
                         rest = b""
+                    del piece, part  # as `ObjectStore.read` asks
 
     async def ListObjects(self, request: messages.ListObjectsRequest, context: Any) -> messages.ListObjectsResponse:
         caller = await self._callers.caller(context)
@@ -200,6 +202,12 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
     async def _data_of(self, version: ObjectVersion) -> bytes:
         async with aclosing(self._objects.read(version, 0, version.size)) as pieces:
             return b"".join([piece async for piece in pieces])
+
+
+def _cut(piece: bytes | memoryview) -> list[memoryview]:
+    """Into what messages hold."""
+    most = values.MAX_PIECE_BYTES
+    return [memoryview(piece)[place : place + most] for place in range(0, len(piece), most)]
 
 
 def _deleted(outcome: Deleted, change: str = "") -> messages.DeleteObjectResponse:

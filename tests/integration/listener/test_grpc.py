@@ -6,6 +6,7 @@ import gc
 import struct
 import threading
 from collections.abc import Iterator
+from itertools import product
 
 import grpc
 import pytest
@@ -13,11 +14,20 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
 from anvil_site.listener.grpc_direct import DirectCall
-from anvil_site.listener.grpc_wire import decode_status_message
+from anvil_site.listener.grpc_wire import decode_status_message, frame_message
 from anvil_site.listener.limits import Limits
 from tests.support.listener import Running, listening, pattern
 from tests.support.requests.grpc_service import NAME, EchoService
-from tests.support.requests.raw_http2 import END_HEADERS, HEADERS, MAX_CONCURRENT_STREAMS, PING, RawHttp2, frame
+from tests.support.requests.raw_http2 import (
+    END_HEADERS,
+    HEADERS,
+    INITIAL_WINDOW_SIZE,
+    MAX_CONCURRENT_STREAMS,
+    MAX_FRAME_SIZE,
+    PING,
+    RawHttp2,
+    frame,
+)
 from tests.support.waiting import wait_until
 
 MIB = 1 << 20
@@ -216,6 +226,33 @@ def test_a_client_that_does_not_read_makes_the_server_wait(server: Running, echo
         assert client.reply(client.request("GET", "/bytes/0")).status == 200
         client.ping()
         assert echo.sent == 0, "no further message is made while one waits"
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [{}, {INITIAL_WINDOW_SIZE: 1 << 30}, {INITIAL_WINDOW_SIZE: 2 * MIB, MAX_FRAME_SIZE: 4 * MIB}],
+    ids=["defaults", "small frames", "large frames"],
+)
+def test_long_messages_and_the_last_one_fit_any_peer(server: Running, settings: dict[int, int]) -> None:
+    with RawHttp2(server.port, settings) as client:
+        for count, head, data in product((1, 3), (0, 10, 20_000), (0, 16_360, 70_000, MIB)):
+            call = client.request("POST", f"/{NAME}/Long", GRPC_HEADERS, end=False)
+            client.data(call, frame_message(b"%d %d %d" % (count, head, data)), end=True)
+            reply = client.reply(call)
+            messages = (b"h" * head + bytes([number + 1]) * data for number in range(count))
+            assert reply.body == b"".join(map(frame_message, messages)), (count, head, data)
+            assert reply.heads[-1]["grpc-status"] == "0"
+            assert max(reply.frames) <= settings.get(MAX_FRAME_SIZE, 16_384)
+
+
+def test_a_long_last_message_waits_in_its_servicer(server: Running, echo: EchoService) -> None:
+    """That is where its memory is counted."""
+    with RawHttp2(server.port, windows=False) as client:
+        call = client.request("POST", f"/{NAME}/Long", GRPC_HEADERS, end=False)
+        client.data(call, frame_message(b"1 10 1000000"), end=True)
+        client.wait(lambda: len(client.replies[call].body) == 65535, "the window to be used up")
+        assert echo.running == 1
+    wait_until(lambda: echo.running == 0, "the servicer to end")
 
 
 def test_a_server_that_does_not_read_makes_the_client_wait(server: Running) -> None:

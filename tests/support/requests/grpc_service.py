@@ -10,11 +10,13 @@ from typing import Any
 import grpc
 import grpc.aio
 
+from dataplane.native.long_message import LongMessage
+
 NAME = "anvil.test.Echo"
 
 
 class EchoService:
-    """`running`: handlers of Hang, Chat and Download that have begun and not ended."""
+    """`running`: handlers of Hang, Chat, Download and Long that have begun and not ended."""
 
     name = NAME
 
@@ -35,6 +37,7 @@ class EchoService:
         handlers = {
             "Unary": grpc.unary_unary_rpc_method_handler(self.unary),
             "Download": grpc.unary_stream_rpc_method_handler(self.download),
+            "Long": grpc.unary_stream_rpc_method_handler(self.long),
             "Upload": grpc.stream_unary_rpc_method_handler(self.upload),
             "Chat": grpc.stream_stream_rpc_method_handler(self.chat),
             "Fail": grpc.unary_unary_rpc_method_handler(self.fail),
@@ -57,6 +60,14 @@ class EchoService:
             for number in range(count):
                 yield bytes([number % 256]) * size
                 self.sent = number + 1
+
+    async def long(self, request: bytes, context: Any) -> None:
+        """`request`: how many messages, of how many bytes that are copied and how many that are not."""
+        count, head, data = map(int, request.split())
+        with self._running():
+            for number in range(1, count + 1):
+                write = context.write if number < count else context.write_last
+                await write(LongMessage(b"h" * head, bytes([number]) * data))
 
     async def upload(self, requests: AsyncIterator[bytes], context: Any) -> bytes:
         total = 0

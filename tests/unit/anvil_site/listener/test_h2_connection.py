@@ -22,6 +22,7 @@ from anvil_site.listener.h2_connection import (
     StreamReset,
 )
 from anvil_site.listener.limits import Limits
+from anvil_site.listener.literal_encoder import literals
 from anvil_site.listener.request_head import MalformedRequest, RequestHead
 from tests.support.requests.raw_http2 import (
     DATA,
@@ -116,8 +117,8 @@ def test_sending_goes_on_after_the_peers_goaway() -> None:
     connection.send_block(1, [(b":status", b"200")], end=False)
     buffers: Buffers = []
     connection.write_data(1, memoryview(b"body"), buffers, end=True)
-    assert [kind for kind, *_ in output(connection)] == [HEADERS]
-    assert b"".join(buffers) == frame(DATA, END_STREAM, 1, b"body")
+    assert buffers[0][3] == HEADERS
+    assert b"".join(buffers[1:]) == frame(DATA, END_STREAM, 1, b"body")
 
 
 def test_sending_and_receiving_go_on_after_our_goaway() -> None:
@@ -197,6 +198,7 @@ def test_data_frames_are_cut_to_the_peers_size_and_charged_to_both_windows() -> 
     connection, encoder = opened()
     request(connection, encoder, 1)
     connection.send_block(1, [(b":status", b"200")], end=False)
+    connection.take_output()
     buffers: Buffers = []
     body = bytes(range(256)) * 160
     connection.write_data(1, memoryview(body), buffers, end=True)
@@ -206,6 +208,27 @@ def test_data_frames_are_cut_to_the_peers_size_and_charged_to_both_windows() -> 
     assert b"".join(buffers[1::2]) == body
     assert all(isinstance(piece, memoryview) and piece.obj is body for piece in buffers[1::2])
     assert connection.outbound_flow_control_window == 65535 - len(body)
+    assert connection.is_closed(1)
+
+
+def test_a_short_reply_is_written_whole_or_not_at_all() -> None:
+    connection, encoder = opened()
+    request(connection, encoder, 1)
+    receive(connection, frame(SETTINGS, 0, 0, settings_payload({4: 4})))
+    connection.take_output()
+    head, trailers = literals([(b":status", b"200")]), literals([(b"grpc-status", b"0")])
+    assert not connection.write_reply(1, head, b"more!", trailers)
+    assert not connection.write_reply(1, head, b"body", literals([(b"x-long", b"v" * 20_000)]))
+    assert not connection.has_output
+    assert connection.write_reply(1, head, b"body", trailers)
+    frames = output(connection)
+    assert [(kind, flags) for kind, flags, *_ in frames] == [
+        (HEADERS, END_HEADERS),
+        (DATA, 0),
+        (HEADERS, END_HEADERS | END_STREAM),
+    ]
+    assert [frames[1][-1], frames[2][-1]] == [b"body", trailers]
+    assert connection.outbound_flow_control_window == 65535 - 4
     assert connection.is_closed(1)
 
 
@@ -224,6 +247,7 @@ def test_settings_of_the_peer_change_windows_and_frames() -> None:
     receive(connection, frame(SETTINGS, 0, 0, settings_payload({4: 50_000, 5: 20_000})))
     assert connection.send_window(1) == 50_000
     connection.send_block(1, [(b":status", b"200")], end=False)
+    connection.take_output()
     buffers: Buffers = []
     connection.write_data(1, memoryview(bytes(30_000)), buffers, end=False)
     assert [int.from_bytes(header[:3], "big") for header in buffers[::2]] == [20_000, 10_000]

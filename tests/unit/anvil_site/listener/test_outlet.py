@@ -183,9 +183,11 @@ def test_many_small_pieces_are_not_collected_without_end(bench: Bench) -> None:
 
 def test_a_long_message_leaves_with_the_end_of_its_reply(bench: Bench) -> None:
     data = bytes(range(256)) * 4 * KIB
-    assert bench.outlet.send_long(bench.reply(1, 0), b"head", memoryview(data))
+    reply = bench.reply(1, 0)
+    assert bench.outlet.takes(reply, len(b"head"), len(data))
+    bench.outlet.send_long(reply, b"head", memoryview(data))
     bench.connection.send_block(1, [(b"grpc-status", b"0")], end=True)
-    bench.turn()
+    bench.outlet.flush()
     assert len(bench.transport.writes) == 1
     body, written = b"", bytes(bench.transport.written)
     while written:
@@ -193,3 +195,18 @@ def test_a_long_message_leaves_with_the_end_of_its_reply(bench: Bench) -> None:
         body += written[9:end] if written[3] == DATA else b""
         written = written[end:]
     assert body == b"head" + data
+
+
+def test_a_long_message_leaves_alone_only_where_nothing_is_before_it_and_there_is_room() -> None:
+    bench, data = Bench(window=2 * FLUSH_BYTES + 7), bytes(FLUSH_BYTES)
+    reply = bench.reply(1, 0)
+    bench.connection.max_outbound_frame_size = 1024 * KIB
+    assert not bench.outlet.send_alone(reply, b"head", data), "the head of the reply has not left"
+    bench.outlet.flush()
+    bench.outlet.pause()
+    assert not bench.outlet.send_alone(reply, b"head", data)
+    bench.outlet.resume()
+    assert bench.outlet.send_alone(reply, b"head", data)
+    assert bytes(bench.transport.written).endswith(frame(DATA, 0, 1, b"head" + data))
+    assert not bench.outlet.send_alone(reply, b"head", data), "the window lacks a byte"
+    bench.loop.close()
