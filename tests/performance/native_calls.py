@@ -3,20 +3,24 @@
 A client that reads slowly or asks less often makes a node wake up more for the same work, and what it costs is missing
 to a node on the same cores. grpcio's in Python costs more than the node itself; this one far less, and about the same
 for both: heads are made ahead, HTTP/2's as HTTP/1.1's, which are signed. The headers of calls are those of
-`anvil.client`, with a request id of its own in each. HTTP/2's frames are as large as each side takes them, and the node
-never waits for window updates, as with HTTP/1.1. Must not know what is measured.
+`anvil.client`, with a request id of its own in each. HTTP/2's frames are as large as each side takes them, all that a
+window has room for leave in one write, and the node never waits for window updates, as with HTTP/1.1. Must not know
+what is measured.
 """
 
 from __future__ import annotations
 
 import asyncio
 import struct
-from collections.abc import Callable, Iterable, Sequence
+import time
+from collections import Counter
+from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
 import uvloop
 from hpack import Encoder
 
+from tests.performance.bench.process_cost import accepted, listeners
 from tests.support.requests.raw_http2 import (
     ACK,
     DATA,
@@ -33,18 +37,19 @@ from tests.support.requests.raw_http2 import (
     settings_payload,
 )
 
-MIB = 1 << 20
-FRAME_BYTES = 256 << 10
-"""What a node takes."""
+FRAME_BYTES = 4 << 20
+"""What gRPC's core takes."""
 SHORT_BYTES = 16 << 10
 """Any stream takes so much at once, and any connection between two calls."""
-JOIN_BYTES = 64 << 10
+JOIN_BYTES = 32 << 10
 """Up to this size a copy costs less than a second buffer."""
-WARMING = 2
+WORKERS = 2
+"""Of the node that is measured."""
+ACCEPT_SECONDS = 10
 LARGEST = 2**31 - 1
 _SUCCEEDED = b"grpc-status\x010"
 _REQUEST_ID = b"R" * 16
-_CONTROL_BYTES = 9
+_FRAME_HEAD = struct.Struct(">IBI")
 
 
 class Method:
@@ -82,10 +87,10 @@ class Call(NamedTuple):
     rest: memoryview = memoryview(b"")
 
 
-def calls_of(method: Method, requests: Iterable[tuple[bytes, memoryview]], clients: int) -> list[Call]:
-    """`requests`: messages, in two parts. For `connected` over so many connections, which have no other calls."""
+def calls_of(method: Method, requests: Iterable[tuple[bytes, memoryview]], clients: int, made: int = 0) -> list[Call]:
+    """`requests`: messages, in two parts. For so many `Connections`, which have had `made` calls together."""
     calls = []
-    for place, (begin, rest) in enumerate(requests):
+    for place, (begin, rest) in enumerate(requests, made):
         number = place // clients
         stream = 2 * number + 1
         head = frame(HEADERS, END_HEADERS, stream, method.block(number))
@@ -118,17 +123,17 @@ class Connection(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._changed.set()
 
-    async def _until(self, condition: Callable[[], bool]) -> None:
-        while not condition():
+    async def _until_ended(self) -> None:
+        while not self._ended:
             assert not self._transport.is_closing(), "the connection is lost"
             self._changed.clear()
             await self._changed.wait()
 
-    def _send(self, head: bytes, body: bytes | memoryview) -> None:
-        if len(body) <= JOIN_BYTES:
-            self._transport.write(b"".join((head, body)))
+    def _send(self, *buffers: bytes | memoryview) -> None:
+        if sum(map(len, buffers)) <= JOIN_BYTES:
+            self._transport.write(b"".join(buffers))
         else:
-            self._transport.writelines((head, body))
+            self._transport.writelines(buffers)
 
 
 class Http1Connection(Connection):
@@ -138,19 +143,20 @@ class Http1Connection(Connection):
         """How many bytes the reply's body had."""
         self._partial, self._left, self._ended, self.received = b"", 0, False, 0
         self._send(request.head, request.body)
-        await self._until(lambda: self._ended)
+        await self._until_ended()
         return self.received
 
     def data_received(self, data: bytes) -> None:
         size = len(data)
         if not self._left:
             self._partial += data
-            head, found, body = self._partial.partition(b"\r\n\r\n")
-            if not found:
+            end = self._partial.find(b"\r\n\r\n")
+            if end < 0:
                 return
+            head = self._partial[:end]
             assert head.startswith(b"HTTP/1.1 200"), self._partial
             self._left = int(head.lower().partition(b"content-length: ")[2].partition(b"\r\n")[0])
-            size = len(body)
+            size, self._partial = len(self._partial) - end - 4, b""
         self._left -= size
         self.received += size
         if not self._left:
@@ -165,46 +171,50 @@ class Http2Connection(Connection):
         super().__init__()
         self._partial = b""
         self._skip = 0
-        self._windows = {0: 65535}
-        self._first_window = 65535
+        self._read_bytes = 0
+        """Since the node last got some of the connection's window back."""
+        self._window = self._first_window = 65535
+        self._stream = self._stream_window = 0
+        self._unsent = memoryview(b"")
+        self._frame_bytes = SHORT_BYTES
         self._tail = b""
 
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)
-        settings = settings_payload({INITIAL_WINDOW_SIZE: LARGEST, MAX_FRAME_SIZE: MIB})
+        settings = settings_payload({INITIAL_WINDOW_SIZE: LARGEST, MAX_FRAME_SIZE: FRAME_BYTES})
         transport.write(
             PREFACE + frame(SETTINGS, 0, 0, settings) + frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", LARGEST - 65535))
         )
 
     async def ask(self, call: Call) -> int:
         """How many bytes of DATA the reply had."""
-        stream, windows = call.stream, self._windows
+        self._read_bytes += self.received
+        if self._read_bytes > LARGEST // 2:
+            self._transport.write(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", self._read_bytes)))
+            self._read_bytes = 0
         self._ended, self.received = False, 0
-        windows[stream] = self._first_window
-        head, begin, place, end = call.head, call.begin, 0, len(call.rest)
-        if not begin:
-            windows[0] -= len(head)  # a little more than it takes
-            self._transport.write(head)
-        while begin or place < end:
-            missing = len(begin) + end - place
-            most = min(FRAME_BYTES, missing)
-            if not head:
-                await self._allowed(stream, most)
-            size = min(most, windows[0], windows[stream])
-            windows[0] -= size
-            windows[stream] -= size
-            after = place + size - len(begin)
-            flags = END_STREAM if after == end else 0
-            header = struct.pack(">HBBBI", size >> 8, size & 0xFF, DATA, flags, stream)
-            self._send(head + header + begin, call.rest[place:after])
-            head, begin, place = b"", b"", after
-        await self._until(lambda: self._ended)
-        del windows[stream]
+        self._stream, self._stream_window = call.stream, self._first_window
+        if call.begin:
+            self._unsent = call.rest
+            self._send_allowed(call.head, call.begin)
+        else:
+            self._window -= len(call.head)  # a little more than it takes
+            self._transport.write(call.head)
+        await self._until_ended()
         assert _SUCCEEDED in self._tail, self._tail
         return self.received
 
-    async def _allowed(self, stream: int, size: int) -> None:
-        await self._until(lambda: min(self._windows[0], self._windows[stream]) >= size)
+    def _send_allowed(self, head: bytes = b"", begin: bytes = b"") -> None:
+        buffers: list[bytes | memoryview] = []
+        while size := min(self._frame_bytes, len(begin) + len(self._unsent), self._window, self._stream_window):
+            self._window -= size
+            self._stream_window -= size
+            data, self._unsent = self._unsent[: size - len(begin)], self._unsent[size - len(begin) :]
+            flags = 0 if self._unsent else END_STREAM
+            buffers += (head + _FRAME_HEAD.pack(size << 8 | DATA, flags, self._stream) + begin, data)
+            head = begin = b""
+        if buffers:
+            self._send(*buffers)
 
     def data_received(self, data: bytes) -> None:
         place, end = self._skip, len(data)
@@ -214,58 +224,82 @@ class Http2Connection(Connection):
         if self._partial:
             data, place, self._partial = self._partial + data, 0, b""
             end = len(data)
-        while end - place >= _CONTROL_BYTES:
-            size, kind = int.from_bytes(data[place : place + 3]), data[place + 3]
-            after = place + _CONTROL_BYTES + size
+        while end - place >= _FRAME_HEAD.size:
+            size_and_kind, flags, stream = _FRAME_HEAD.unpack_from(data, place)
+            size, kind = size_and_kind >> 8, size_and_kind & 0xFF
+            place += _FRAME_HEAD.size + size
             if kind == DATA:
                 self.received += size
-            elif after > end:
+            elif place > end:
+                place -= _FRAME_HEAD.size + size
                 break
-            else:
-                stream = int.from_bytes(data[place + 5 : place + _CONTROL_BYTES])
-                self._control(kind, data[place + 4], stream, data[place + _CONTROL_BYTES : after])
-            place = after
+            elif kind != HEADERS:
+                self._control(kind, flags, stream, data[place - size : place])
+            elif flags & END_STREAM:
+                self._tail, self._ended = data[place - size : place], True
+                self._changed.set()
         self._skip = max(0, place - end)
         self._partial = data[place:]
 
     def _control(self, kind: int, flags: int, stream: int, payload: bytes) -> None:
-        if kind == HEADERS:
-            if not flags & END_STREAM:
-                return
-            self._tail, self._ended = payload, True
-        elif kind == WINDOW_UPDATE:
-            self._windows[stream] = self._windows.get(stream, 0) + int.from_bytes(payload)
+        if kind == WINDOW_UPDATE:
+            if not stream:
+                self._window += int.from_bytes(payload)
+            elif stream == self._stream:
+                self._stream_window += int.from_bytes(payload)
+            self._send_allowed()
         elif kind == SETTINGS and not flags & ACK:
             for code, value in struct.iter_unpack(">HI", payload):
                 if code == INITIAL_WINDOW_SIZE:
                     self._first_window = value
+                elif code == MAX_FRAME_SIZE:
+                    self._frame_bytes = value
             self._transport.write(frame(SETTINGS, ACK, 0))
         elif kind == PING and not flags & ACK:
             self._transport.write(frame(PING, ACK, 0, payload))
-        self._changed.set()
 
 
-def connected(
-    port: int, connect: type[Any], requests: Sequence[Any], clients: int, reply_bytes: int
-) -> Callable[[], None]:
-    """Opens so many connections, and sends `WARMING` requests on each: clients keep theirs, and what the first requests
-    cost would be most of a short round. What it returns sends the rest. Each answer has at least `reply_bytes`."""
-    loop = uvloop.new_event_loop()
-    opened = [loop.run_until_complete(loop.create_connection(connect, "127.0.0.1", port)) for _ in range(clients)]
+class Connections:
+    """So many to one port, kept for all rounds as clients keep theirs, and the same number of them to each worker: one
+    more to either changes a rate by more than the protocols differ."""
 
-    async def some(connection: Any, own: Sequence[Any]) -> None:
-        for request in own:
-            assert await connection.ask(request) >= reply_bytes
-
-    async def send(part: Sequence[Any]) -> None:
-        await asyncio.gather(*(some(connection, part[first::clients]) for first, (_, connection) in enumerate(opened)))
-
-    def send_rest() -> None:
-        loop.run_until_complete(send(requests[WARMING * clients :]))
-        for transport, _ in opened:
+    def __init__(self, port: int, connect: type[Any], count: int) -> None:
+        self._loop = uvloop.new_event_loop()
+        self._opened: list[tuple[Any, Any]] = []
+        workers = listeners(port)
+        held = Counter[int]()
+        spare = []
+        while len(self._opened) < count:
+            opened = self._loop.run_until_complete(self._loop.create_connection(connect, "127.0.0.1", port))
+            worker = _worker_of(opened[0], workers)
+            held[worker] += 1
+            (self._opened if held[worker] <= -(-count // WORKERS) or len(workers) == 1 else spare).append(opened)
+        for transport, _ in spare:
             transport.close()
-        loop.run_until_complete(loop.shutdown_asyncgens())
-        loop.close()
 
-    loop.run_until_complete(send(requests[: WARMING * clients]))
-    return send_rest
+    def send(self, requests: Sequence[Any], reply_bytes: int) -> None:
+        """Dealt out to the connections. Each answer has at least `reply_bytes`."""
+
+        async def some(connection: Any, own: Sequence[Any]) -> None:
+            for request in own:
+                assert await connection.ask(request) >= reply_bytes
+
+        async def everything() -> None:
+            step = len(self._opened)
+            await asyncio.gather(*(some(each, requests[first::step]) for first, (_, each) in enumerate(self._opened)))
+
+        self._loop.run_until_complete(everything())
+
+    def close(self) -> None:
+        for transport, _ in self._opened:
+            transport.close()
+        self._loop.run_until_complete(self._loop.shutdown_asyncgens())
+        self._loop.close()
+
+
+def _worker_of(transport: Any, workers: set[int]) -> int:
+    """The process that has accepted the connection."""
+    stop_at = time.monotonic() + ACCEPT_SECONDS
+    while not (found := accepted(transport.get_extra_info("sockname")[1], workers)):
+        assert time.monotonic() < stop_at, "no worker accepts the connection"
+    return found.pop()

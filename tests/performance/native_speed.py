@@ -1,75 +1,71 @@
-"""What a request costs a node by the native API and by S3: CPU time of all its processes, in turns, and the rates.
+"""The rates of the native API and of S3 on one node, and what a request costs: CPU time of all its processes.
 
-    python -m tests.performance.native_speed [--requests 1000] [--rounds 12] [--sizes 1k,1m] [--grpcio | --empty]
+    python -m tests.performance.native_speed [--seconds 60] [--sizes 1k,1m] [--signed] [--libraries 8 | --empty]
 
-Both are asked by the same client, which costs little, over 8 connections. Each goes first in every second round: who
-reads first what was just written pays for what PostgreSQL puts off. With `--grpcio` the native API is asked by
-gRPC's own client in Python, which costs more than the node: then rates say nothing, and the node wakes up more. With
-`--empty` both are answered by handlers that do nothing: what the protocols cost by themselves.
+Both are asked by the same client, which costs little, over 8 connections. They take turns in short rounds, since a
+shared machine's speed changes within seconds, and each goes first in every second pair. A ratio is the geometric mean
+of those of the pairs, with twice its standard error.
+
+With `--signed` S3's bodies have their SHA-256 in the signature, as boto3 sends them without TLS. With `--libraries` so
+many threads ask by `anvil.client` and by boto3, which cost more than the node. With `--empty` both are answered by
+handlers that do nothing: what the protocols cost by themselves.
 """
 
 from __future__ import annotations
 
 import argparse
-import asyncio
+import hashlib
+import itertools
+import math
 import os
+import sys
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager, closing, contextmanager
+from functools import partial
 from pathlib import Path
-from statistics import median, quantiles
+from statistics import fmean, stdev
 from typing import NamedTuple, Protocol
 
-import grpc.aio
+import boto3
 
 from anvil_site.listener.grpc_wire import frame_message, message_head
 from dataplane.native.long_message import long_message
 from dataplane.native.v1.objects_pb2 import GetObjectRequest, PutObjectHeader, PutObjectRequest
-from dataplane.native.v1.objects_pb2_grpc import ObjectServiceStub
 from tests.performance.bench.__main__ import parse_size
 from tests.performance.bench.process_cost import settle
 from tests.performance.bench.report import show_number, show_size
-from tests.performance.bench.signing import EMPTY_SHA256, Signer
+from tests.performance.bench.signing import Signer
 from tests.performance.bench.started import target_of
 from tests.performance.bench.target import Target
 from tests.performance.empty_server import EmptyNode, empty_server
-from tests.performance.native_calls import (
-    WARMING,
-    Http1Connection,
-    Http2Connection,
-    Method,
-    Request,
-    calls_of,
-    connected,
-)
-from tests.support.node_process import RunningNode, running_node
+from tests.performance.native_calls import Connections, Http1Connection, Http2Connection, Method, Request, calls_of
+from tests.support.node_process import ROOT, RunningNode, running_node
 
 MIB = 1 << 20
 SIZES = (1 << 10, 64 << 10, MIB, 16 * MIB)
 CLIENTS = 8
-MOST_BYTES = 256 << 20
-"""Of one operation in one round."""
+ROUND_REQUESTS = 128
+ROUND_BYTES = 32 << 20
+"""A round ends with either, but has two requests for each client."""
 DATA = PutObjectRequest.DATA_FIELD_NUMBER
-OPTIONS = [("grpc.max_receive_message_length", 4 * MIB), ("grpc.use_local_subchannel_pool", 1)]
 
 
-Run = Callable[[], None]
+Run = Callable[[], object]
+Rounds = Iterator[Run]
+"""Without end: each sends the same requests when it is called, made anew before."""
 
 
 class Client(Protocol):
-    def prepared(self, method: str, count: int, size: int) -> Run:
-        """Sends so many requests when it is called."""
-        ...
-
-
-def keys_of(count: int, size: int) -> list[str]:
-    """With those of the requests that warm the connections."""
-    return [f"{size}/{number % count}" for number in range(WARMING * CLIENTS + count)]
+    def rounds(self, method: str, keys: Sequence[str], size: int) -> AbstractContextManager[Rounds]: ...
 
 
 def later_parts(body: bytes) -> list[PutObjectRequest]:
     """Messages with all that the first one does not hold."""
-    return [PutObjectRequest(data=body[start : start + MIB]) for start in range(MIB, len(body), MIB)]
+    starts = range(MIB, len(body), MIB)
+    return [PutObjectRequest(data=body[start : start + MIB], last=start == starts[-1]) for start in starts]
 
 
 class Native:
@@ -78,120 +74,146 @@ class Native:
     def __init__(self, node: RunningNode | EmptyNode, bucket: str) -> None:
         self._port = node.port
         self._bucket = bucket
-        address, bearer = f"127.0.0.1:{node.port}", f"{node.access_key}:{node.secret_key}"
-        self._put = Method(address, "/anvil.v1.ObjectService/PutObject", bearer)
-        self._get = Method(address, "/anvil.v1.ObjectService/GetObject", bearer)
+        self._address, self._bearer = f"127.0.0.1:{node.port}", f"{node.access_key}:{node.secret_key}"
 
-    def prepared(self, method: str, count: int, size: int) -> Run:
+    def _messages(self, method: str, keys: Sequence[str], size: int) -> Iterator[tuple[bytes, memoryview]]:
         if method == "GET":
-            asked = (GetObjectRequest(bucket=self._bucket, key=key) for key in keys_of(count, size))
-            messages = ((frame_message(each.SerializeToString()), memoryview(b"")) for each in asked)
-            calls = calls_of(self._get, messages, CLIENTS)
-            return connected(self._port, Http2Connection, calls, CLIENTS, size)
+            for key in keys:
+                yield frame_message(GetObjectRequest(bucket=self._bucket, key=key).SerializeToString()), memoryview(b"")
+            return
         body = os.urandom(size)
-        rest = memoryview(body[:MIB] + b"".join(frame_message(each.SerializeToString()) for each in later_parts(body)))
-        puts = []
-        for key in keys_of(count, size):
+        later = b"".join(frame_message(each.SerializeToString()) for each in later_parts(body))
+        last = PutObjectRequest(last=not later).SerializeToString()
+        rest = memoryview(body[:MIB] + last + later)
+        for key in keys:
             header = PutObjectHeader(bucket=self._bucket, key=key, size=size)
             begin, data = long_message(PutObjectRequest(header=header).SerializeToString(), DATA, body[:MIB])
-            puts.append((message_head(len(begin) + len(data)) + begin, rest))
-        calls = calls_of(self._put, puts, CLIENTS)
-        return connected(self._port, Http2Connection, calls, CLIENTS, 1)
+            yield message_head(len(begin) + len(data) + len(last)) + begin, rest
+
+    @contextmanager
+    def rounds(self, method: str, keys: Sequence[str], size: int) -> Iterator[Rounds]:
+        called = Method(self._address, f"/anvil.v1.ObjectService/{method.title()}Object", self._bearer)
+        messages, reply_bytes = list(self._messages(method, keys, size)), size if method == "GET" else 1
+        with closing(Connections(self._port, Http2Connection, CLIENTS)) as connections:
+            calls = (calls_of(called, messages, CLIENTS, made) for made in itertools.count(0, len(keys)))
+            yield (partial(connections.send, each, reply_bytes) for each in calls)
 
 
-class ByGrpcio:
-    def __init__(self, node: RunningNode, bucket: str) -> None:
-        self._address = f"127.0.0.1:{node.port}"
-        self._caller = [("authorization", f"Bearer {node.access_key}:{node.secret_key}")]
-        self._bucket = bucket
+class Library:
+    """As programs use one: a client for all their threads, and whole objects in memory."""
 
-    async def _put(self, stub: ObjectServiceStub, key: str, body: bytes) -> None:
-        header = PutObjectHeader(bucket=self._bucket, key=key, size=len(body))
-        messages = [PutObjectRequest(header=header, data=body[:MIB]), *later_parts(body)]
-        await stub.PutObject(iter(messages), metadata=self._caller)
+    def __init__(self, put: Callable[[str, bytes], object], get: Callable[[str], bytes], threads: int) -> None:
+        self._put = put
+        self._get = get
+        self._threads = threads
 
-    async def _get(self, stub: ObjectServiceStub, key: str, body: bytes) -> None:
-        count = 0
-        async for reply in stub.GetObject(GetObjectRequest(bucket=self._bucket, key=key), metadata=self._caller):
-            count += len(reply.data)
-        assert count == len(body)
+    @contextmanager
+    def rounds(self, method: str, keys: Sequence[str], size: int) -> Iterator[Rounds]:
+        body = os.urandom(size)
 
-    def prepared(self, method: str, count: int, size: int) -> Run:
-        body, ask = os.urandom(size), self._put if method == "PUT" else self._get
+        def ask(key: str) -> None:
+            if method == "PUT":
+                self._put(key, body)
+            else:
+                assert len(self._get(key)) == size
 
-        async def some(first: int) -> None:
-            async with grpc.aio.insecure_channel(self._address, options=OPTIONS) as channel:
-                stub = ObjectServiceStub(channel)
-                for number in range(first, count, CLIENTS):
-                    await ask(stub, f"{size}/{number}", body)
+        with ThreadPoolExecutor(self._threads) as threads:
+            yield itertools.repeat(lambda: list(threads.map(ask, keys)))
 
-        async def everything() -> None:
-            await asyncio.gather(*(some(first) for first in range(CLIENTS)))
 
-        return lambda: asyncio.run(everything())
+def libraries(node: RunningNode, name: str, threads: int) -> tuple[Library, Library]:
+    """`anvil.client` and boto3, as they come."""
+    sys.path.append(str(ROOT / "client"))
+    from anvil.client import Client as AnvilClient
+
+    bucket = AnvilClient(node.url, node.access_key, node.secret_key).bucket(name)
+    s3 = boto3.client(
+        "s3",
+        node.region,
+        endpoint_url=node.url,
+        aws_access_key_id=node.access_key,
+        aws_secret_access_key=node.secret_key,
+    )
+    return Library(bucket.put, lambda key: bucket.get(key).read(), threads), Library(
+        lambda key, body: s3.put_object(Bucket=name, Key=key, Body=body),
+        lambda key: s3.get_object(Bucket=name, Key=key)["Body"].read(),
+        threads,
+    )
 
 
 class S3:
-    def __init__(self, target: Target) -> None:
+    def __init__(self, target: Target, *, signed: bool = False) -> None:
+        """`signed`: with the SHA-256 of each body. Else bodies are checked as native ones are: by what is kept."""
         self._target = target
+        self._signed = signed
 
-    def prepared(self, method: str, count: int, size: int) -> Run:
-        """Bodies are checked as native ones are: by the checksums that are kept, not by one in the signature too."""
+    @contextmanager
+    def rounds(self, method: str, keys: Sequence[str], size: int) -> Iterator[Rounds]:
         target, body = self._target, os.urandom(size) if method == "PUT" else b""
-        sha256 = "UNSIGNED-PAYLOAD" if body else EMPTY_SHA256
-        heads = (target.head(method, key, body_bytes=len(body), body_sha256=sha256) for key in keys_of(count, size))
-        requests = [Request(head, body) for head in heads]
-        return connected(target.port, Http1Connection, requests, CLIENTS, 0 if body else size)
+        sha256 = hashlib.sha256(body).hexdigest() if self._signed or not body else "UNSIGNED-PAYLOAD"
+
+        def made() -> Run:
+            heads = (target.head(method, key, body_bytes=len(body), body_sha256=sha256) for key in keys)
+            return partial(connections.send, [Request(head, body) for head in heads], 0 if body else size)
+
+        with closing(Connections(target.port, Http1Connection, CLIENTS)) as connections:
+            yield iter(made, None)
 
 
 class Taken(NamedTuple):
-    """By a request."""
+    """By a round."""
 
-    cpu_ms: float
-    ms: float
+    cpu_seconds: float
+    seconds: float
 
 
-def taken(target: Target, run: Run, count: int) -> Taken:
+def taken(target: Target, run: Run) -> Taken:
     cpu, began = target.cost().cpu_seconds, time.monotonic()
     run()
-    return Taken(*((after * 1e3 / count) for after in (target.cost().cpu_seconds - cpu, time.monotonic() - began)))
+    seconds = time.monotonic() - began
+    return Taken(target.cost().cpu_seconds - cpu, seconds)
 
 
-def compare(target: Target, native: Client, s3: Client, sizes: Sequence[int], *, requests: int, rounds: int) -> None:
-    print("| CPU ms/request | native | S3 | native / S3 | rate, native / S3 | middle half of the rounds |")
-    print("|---|--:|--:|--:|--:|--:|", flush=True)
+def in_turns(target: Target, native: Rounds, s3: Rounds, seconds: float) -> list[tuple[Taken, Taken]]:
+    """Pairs of rounds, native and S3, after two that warm the connections."""
+    pairs: list[tuple[Taken, Taken]] = []
+    stop_at = time.monotonic() + seconds
+    while len(pairs) < 4 or time.monotonic() < stop_at:
+        pairs.append((taken(target, next(native)), taken(target, next(s3))))
+        theirs = taken(target, next(s3))
+        pairs.append((taken(target, next(native)), theirs))
+    return pairs[2:]
+
+
+def compare(target: Target, native: Client, s3: Client, sizes: Sequence[int], seconds: float) -> None:
+    print("| CPU ms/request | native | S3 | rate, native / S3 | pairs of rounds |")
+    print("|---|--:|--:|--:|--:|", flush=True)
     for size in sizes:
-        count = min(requests, MOST_BYTES // size)
+        count = CLIENTS * max(2, min(ROUND_REQUESTS, ROUND_BYTES // size) // CLIENTS)
+        keys = [f"{size}/{number}" for number in range(count)]
         for method in ("PUT", "GET"):
-            pairs = []
             settle(target.pids)
-            for number in range(rounds):
-                order = (native, s3) if number % 2 else (s3, native)
-                first, second = (taken(target, each.prepared(method, count, size), count) for each in order)
-                pairs.append((first, second) if order[0] is native else (second, first))
-            cost = [show_number(median(pair[which].cpu_ms for pair in pairs)) for which in (0, 1)]
-            ratio = median(ours.cpu_ms / theirs.cpu_ms for ours, theirs in pairs)
-            low, rate, high = quantiles([theirs.ms / ours.ms for ours, theirs in pairs], method="inclusive")
-            ratios = f"{ratio:.2f} | {rate:.2f} | {low:.2f} to {high:.2f}"
-            print(f"| {method} {show_size(size)} | {' | '.join(cost)} | {ratios} |", flush=True)
+            with native.rounds(method, keys, size) as ours, s3.rounds(method, keys, size) as theirs:
+                pairs = in_turns(target, ours, theirs, seconds)
+            cost = [show_number(fmean(pair[side].cpu_seconds for pair in pairs) * 1e3 / count) for side in (0, 1)]
+            logs = [math.log(by_s3.seconds / natively.seconds) for natively, by_s3 in pairs]
+            rate = f"{math.exp(fmean(logs)):.2f} ± {2 * stdev(logs) / math.sqrt(len(logs)):.2f}"
+            print(f"| {method} {show_size(size)} | {' | '.join(cost)} | {rate} | {len(pairs)} |", flush=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--requests", type=int, default=1000)
-    parser.add_argument("--rounds", type=int, default=12)
+    parser.add_argument("--seconds", type=float, default=60, help="for each operation and size")
     parser.add_argument("--sizes", type=lambda text: [parse_size(each) for each in text.split(",")], default=SIZES)
-    parser.add_argument("--grpcio", action="store_true")
+    parser.add_argument("--signed", action="store_true")
+    parser.add_argument("--libraries", type=int, metavar="THREADS")
     parser.add_argument("--empty", action="store_true")
     options = parser.parse_args()
-    if options.rounds < 2:
-        parser.error(f"--rounds is {options.rounds}: each goes first once, so give 2 or more")
     if options.empty:
         for size in options.sizes:
             with empty_server(size) as empty:
                 target = Target("empty", "127.0.0.1", empty.port, Signer("A" * 20, "s" * 40, "us-east-1"), "anvil")
-                by_grpc = Native(empty, target.bucket)
-                compare(target, by_grpc, S3(target), [size], requests=options.requests, rounds=options.rounds)
+                compare(target, Native(empty, target.bucket), S3(target), [size], options.seconds)
         return
     with tempfile.TemporaryDirectory(prefix="anvil-native-") as scratch:
         folder = Path(scratch)
@@ -199,8 +221,10 @@ def main() -> None:
         with running_node(folder / "node") as node:
             target = target_of(node, "anvil", disposable=True)
             target.make_bucket()
-            native = (ByGrpcio if options.grpcio else Native)(node, target.bucket)
-            compare(target, native, S3(target), options.sizes, requests=options.requests, rounds=options.rounds)
+            clients: tuple[Client, Client] = Native(node, target.bucket), S3(target, signed=options.signed)
+            if options.libraries:
+                clients = libraries(node, target.bucket, options.libraries)
+            compare(target, *clients, options.sizes, options.seconds)
 
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ import os
 import re
 import time
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -109,7 +110,18 @@ def settle(roots: set[int]) -> None:
 
 def listeners(port: int) -> set[int]:
     """The processes that hold a listening TCP socket on this port."""
-    inodes = set()
+    sockets = {name for local, _, state, name in _tcp_sockets() if state == LISTENING and local == port}
+    return {int(entry) for entry in os.listdir("/proc") if entry.isdigit() and sockets & _open_files(entry)}
+
+
+def accepted(client_port: int, pids: set[int]) -> set[int]:
+    """Those of some processes that hold the other end of a client's connection."""
+    sockets = {name for _, remote, _, name in _tcp_sockets() if remote == client_port}
+    return {pid for pid in pids if sockets & _open_files(str(pid))}
+
+
+def _tcp_sockets() -> Iterator[tuple[int, int, str, str]]:
+    """Of each its own port, its peer's, its state, and its name among open files."""
     for table in ("/proc/net/tcp", "/proc/net/tcp6"):
         try:
             rows = Path(table).read_text().splitlines()[1:]
@@ -117,9 +129,8 @@ def listeners(port: int) -> set[int]:
             continue
         for row in rows:
             fields = row.split()
-            if fields[3] == LISTENING and int(fields[1].rpartition(":")[2], 16) == port:
-                inodes.add(f"socket:[{fields[9]}]")
-    return {int(entry) for entry in os.listdir("/proc") if entry.isdigit() and inodes & _open_files(entry)}
+            local, remote = (int(address.rpartition(":")[2], 16) for address in fields[1:3])
+            yield local, remote, fields[3], f"socket:[{fields[9]}]"
 
 
 def _open_files(pid: str) -> set[str]:
