@@ -1,6 +1,7 @@
 """The rates of the native API and of S3 on one node, and what a request costs: CPU time of all its processes.
 
-    python -m tests.performance.native_speed [--seconds 60] [--sizes 1k,1m] [--signed] [--libraries 8 | --empty]
+    python -m tests.performance.native_speed [--seconds 60] [--sizes 1k,1m] [--only GET] [--signed]
+        [--libraries 8 | --empty]
 
 Both are asked by the same client, which costs little, over 8 connections. They take turns in short rounds, since a
 shared machine's speed changes within seconds, and each goes first in every second pair. A ratio is the geometric mean
@@ -46,6 +47,7 @@ from tests.support.node_process import ROOT, RunningNode, running_node
 
 MIB = 1 << 20
 SIZES = (1 << 10, 64 << 10, MIB, 16 * MIB)
+METHODS = ("PUT", "GET")
 CLIENTS = 8
 ROUND_REQUESTS = 128
 ROUND_BYTES = 32 << 20
@@ -185,13 +187,17 @@ def in_turns(target: Target, native: Rounds, s3: Rounds, seconds: float) -> list
     return pairs[2:]
 
 
-def compare(target: Target, native: Client, s3: Client, sizes: Sequence[int], seconds: float) -> None:
+def compare(
+    target: Target, native: Client, s3: Client, sizes: Sequence[int], *, methods: Sequence[str], seconds: float
+) -> None:
     print("| CPU ms/request | native | S3 | rate, native / S3 | pairs of rounds |")
     print("|---|--:|--:|--:|--:|", flush=True)
     for size in sizes:
         count = CLIENTS * max(2, min(ROUND_REQUESTS, ROUND_BYTES // size) // CLIENTS)
         keys = [f"{size}/{number}" for number in range(count)]
-        for method in ("PUT", "GET"):
+        with s3.rounds("PUT", keys, size) as filling:
+            next(filling)()
+        for method in methods:
             settle(target.pids)
             with native.rounds(method, keys, size) as ours, s3.rounds(method, keys, size) as theirs:
                 pairs = in_turns(target, ours, theirs, seconds)
@@ -205,15 +211,19 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=60, help="for each operation and size")
     parser.add_argument("--sizes", type=lambda text: [parse_size(each) for each in text.split(",")], default=SIZES)
+    parser.add_argument("--only", choices=METHODS)
     parser.add_argument("--signed", action="store_true")
     parser.add_argument("--libraries", type=int, metavar="THREADS")
     parser.add_argument("--empty", action="store_true")
     options = parser.parse_args()
+    methods = [options.only] if options.only else METHODS
     if options.empty:
         for size in options.sizes:
             with empty_server(size) as empty:
                 target = Target("empty", "127.0.0.1", empty.port, Signer("A" * 20, "s" * 40, "us-east-1"), "anvil")
-                compare(target, Native(empty, target.bucket), S3(target), [size], options.seconds)
+                compare(
+                    target, Native(empty, target.bucket), S3(target), [size], methods=methods, seconds=options.seconds
+                )
         return
     with tempfile.TemporaryDirectory(prefix="anvil-native-") as scratch:
         folder = Path(scratch)
@@ -224,7 +234,7 @@ def main() -> None:
             clients: tuple[Client, Client] = Native(node, target.bucket), S3(target, signed=options.signed)
             if options.libraries:
                 clients = libraries(node, target.bucket, options.libraries)
-            compare(target, *clients, options.sizes, options.seconds)
+            compare(target, *clients, options.sizes, methods=methods, seconds=options.seconds)
 
 
 if __name__ == "__main__":
