@@ -28,7 +28,8 @@ from dataplane.personaldb.schema import (
     tables_of,
     write_snapshot_schema,
 )
-from dataplane.personaldb.tables import Tables, apply_agreed, in_transaction, name_of, opened
+from dataplane.personaldb.tables import Tables, apply_agreed, in_transaction, opened
+from dataplane.personaldb.values import name_of
 
 FORMAT: Final = 1
 SUFFIX: Final = "-anvil"

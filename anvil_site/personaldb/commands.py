@@ -20,6 +20,7 @@ from anvil_site.s3client.output import readable_size
 from anvil_site.s3client.session import Session
 from dataplane.personaldb.entries import Kind, read_statement
 from dataplane.personaldb.tables import changes_in
+from dataplane.personaldb.values import RawText
 
 DAMAGED = 1
 
@@ -149,6 +150,8 @@ def _fields(conflict: Conflict) -> dict[str, Any]:
 def _plain(value: Any) -> Any:
     if isinstance(value, dict):
         return {name: _plain(one) for name, one in value.items()}
+    if isinstance(value, RawText):
+        return str(value)
     return value.hex() if isinstance(value, bytes) else value
 
 

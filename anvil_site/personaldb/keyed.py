@@ -11,7 +11,8 @@ from collections.abc import Sequence
 import apsw
 
 from dataplane.personaldb.schema import Table
-from dataplane.personaldb.tables import Range, Row, name_of, scratch
+from dataplane.personaldb.tables import Range, scratch
+from dataplane.personaldb.values import Row, name_of
 
 
 def difference_by_keys(

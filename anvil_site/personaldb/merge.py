@@ -22,7 +22,6 @@ from dataplane.personaldb.schema import Table
 from dataplane.personaldb.tables import (
     Change,
     Reference,
-    Row,
     Tables,
     apply,
     apply_agreed,
@@ -32,10 +31,10 @@ from dataplane.personaldb.tables import (
     find_row,
     fits,
     merged,
-    name_of,
     put_row,
     references,
 )
+from dataplane.personaldb.values import Row, equal, name_of, selected
 
 _LEFT_OUT: Final = "it breaks a constraint together with rows of others: left out"
 
@@ -290,20 +289,18 @@ def _bring_parents_back(database: apsw.Connection, tables: Tables) -> Iterator[C
     while restored:
         restored = False
         for child, parent, columns in found:
-            named = ", ".join(f"c.{name_of(source)}" for source, _ in columns)
+            sources, targets = zip(*columns, strict=True)
             given = " AND ".join(f"c.{name_of(source)} IS NOT NULL" for source, _ in columns)
             fitting = " AND ".join(f"p.{name_of(target)} = c.{name_of(source)}" for source, target in columns)
             missing = (
-                f"SELECT DISTINCT {named} FROM main.{name_of(child)} c WHERE {given} "
-                f"AND NOT EXISTS (SELECT 1 FROM main.{name_of(parent)} p WHERE {fitting})"
+                f"FROM main.{name_of(child)} c WHERE {given} "
+                f"AND NOT EXISTS (SELECT 1 FROM main.{name_of(parent)} p WHERE {fitting}) "
+                f"GROUP BY {', '.join(map(name_of, sources))}"
             )
             table = tables[parent]
-            names = ", ".join(map(name_of, table.columns))
-            wanted = " AND ".join(f"{name_of(target)} = ?" for _, target in columns)
-            for values in list(database.execute(missing)):
-                for row in list(
-                    database.execute(f"SELECT {names} FROM agreed.{name_of(parent)} WHERE {wanted}", values)
-                ):
+            for values in selected(database, sources, missing):
+                wanted = f"FROM agreed.{name_of(parent)} WHERE {equal(targets, values)}"
+                for row in selected(database, table.columns, wanted, values):
                     if put_row(database, parent, table, row):
                         restored = True
                         key = tuple(row[place] for place in table.key)

@@ -13,7 +13,8 @@ from typing import Any
 import apsw
 
 from dataplane.personaldb.schema import Table
-from dataplane.personaldb.tables import Row, joined
+from dataplane.personaldb.tables import joined
+from dataplane.personaldb.values import Row, alone, rows_of
 
 Place = tuple[str, Row]
 """A table, and a primary key."""
@@ -25,15 +26,10 @@ def flagged(changeset: bytes, brought_back: Collection[Place]) -> bytes:
         return changeset
     found = []
     for change in apsw.Changeset.iter(changeset):
-        builder = apsw.ChangesetBuilder()  # type: ignore[no-untyped-call]
-        builder.add_change(change)
-        alone = bytearray(builder.output())
-        builder.close()
+        single, flag = alone(change)
         if change.op == "INSERT" and _place(change) in brought_back:
-            # `T`, the count of columns as a varint, a byte for each, the table's name, 0, the operation, the flag
-            count = change.column_count
-            alone[alone.index(0, 1 + (1 if count < 128 else 2) + count) + 2] = 1
-        found.append(bytes(alone))
+            single = single[:flag] + b"\1" + single[flag + 1 :]
+        found.append(single)
     return joined(found)
 
 
@@ -63,10 +59,8 @@ def _changes(changesets: Iterable[bytes]) -> Iterator[Any]:
 
 
 def _place(change: Any) -> Place | None:
-    """None where the key is no number, or a value cannot be read."""
-    try:
-        row = change.old or change.new
-    except UnicodeDecodeError:  # programs may store texts that are none
-        return None
+    """None where the key is no number."""
+    old, new = rows_of(change)
+    row = old or new or ()
     key = tuple(row[place] for place in change.pk_columns)
     return (change.name, key) if len(key) == 1 and isinstance(key[0], int) else None

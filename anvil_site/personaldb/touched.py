@@ -21,8 +21,9 @@ from anvil_site.personaldb.keyed import difference_by_keys
 from anvil_site.personaldb.pages import Image, joined, read, written
 from dataplane.personaldb.entries import Kind, read_statement
 from dataplane.personaldb.schema import NotShareable, Schema, read_schema
-from dataplane.personaldb.tables import BUSY_MILLISECONDS, Range, Row, Tables, changes_in, difference, name_of
+from dataplane.personaldb.tables import BUSY_MILLISECONDS, Range, Tables, changes_in, difference
 from dataplane.personaldb.tables import joined as joined_changes
+from dataplane.personaldb.values import RawText, Row, name_of
 
 _CHECKPOINT_MILLISECONDS: Final = 200
 """So long a program may keep us from emptying the write-ahead log; then all rows are compared."""
@@ -112,19 +113,17 @@ def _touched(live: apsw.Connection, agreed: AgreedCopy, image: Image) -> tuple[d
     changed = {number for number, digest in digests.items() if digest not in known}
     changed |= _owners(live, changed.difference(*((*tree.leaves, *tree.inner) for tree in trees.values())))
     keys: dict[str, list[Row]] = {}
-    try:
-        for payload in (payload for kind, payload in entries if kind is Kind.CHANGESET):
-            for change in changes_in(payload):
-                keys.setdefault(change.table, []).append(change.key(agreed.tables[change.table]))
-    except UnicodeDecodeError:  # programs may store texts that are none
-        return None, pages
+    for payload in (payload for kind, payload in entries if kind is Kind.CHANGESET):
+        for change in changes_in(payload):
+            keys.setdefault(change.table, []).append(change.key(agreed.tables[change.table]))
     touched: dict[str, Touched | None] = {}
     for name in agreed.tables:
         tree, found = trees[name], keys.get(name, [])
         leaves = changed & tree.leaves.keys()
         if leaves or found or changed & tree.inner:
             is_much = len(leaves) + len(found) > _MOST_RANGES
-            touched[name] = None if is_much else Touched([tree.leaves[leaf] for leaf in leaves], found)
+            is_odd = any(isinstance(value, RawText) for key in found for value in key)
+            touched[name] = None if is_much or is_odd else Touched([tree.leaves[leaf] for leaf in leaves], found)
     return touched, pages
 
 

@@ -12,7 +12,8 @@ import apsw
 
 from anvil_site.personaldb.referring import named_references
 from dataplane.personaldb.schema import Table
-from dataplane.personaldb.tables import Reference, Row, Tables, delete_row, find_row, name_of, references
+from dataplane.personaldb.tables import Reference, Tables, delete_row, find_row, keyed, references
+from dataplane.personaldb.values import Row, bound, equal, name_of, selected
 
 
 def refer_to_others(
@@ -38,15 +39,13 @@ def refer_to_others(
 def _twin(database: apsw.Connection, name: str, table: Table, row: Row) -> Row | None:
     """The row that has the same values where they must be unique."""
     values = dict(zip(table.columns, row, strict=True))
-    selected = ", ".join(map(name_of, table.columns))
     indexes = "SELECT name FROM pragma_index_list(?, 'main') WHERE \"unique\" AND NOT partial"
     for (index,) in list(database.execute(indexes, (name,))):
         columns = [column for (column,) in database.execute("SELECT name FROM pragma_index_info(?, 'main')", (index,))]
         if all(values.get(column) is not None for column in columns):
-            same = " AND ".join(f"{name_of(column)} = ?" for column in columns)
-            query = f"SELECT {selected} FROM main.{name_of(name)} WHERE {same}"
-            found: list[Row] = list(database.execute(query, [values[column] for column in columns]))
-            if found:
+            unique = [values[column] for column in columns]
+            source = f"FROM main.{name_of(name)} WHERE {equal(columns, unique)}"
+            if found := selected(database, table.columns, source, unique):
                 return found[0]
     return None
 
@@ -58,16 +57,14 @@ def _refer(
     parent, child = tables[reference.parent], tables[reference.child]
     places = [parent.columns.index(target) for _, target in reference.columns]
     sources = [source for source, _ in reference.columns]
-    columns, name = ", ".join(map(name_of, child.columns)), name_of(reference.child)
-    referring = " AND ".join(f"{name_of(source)} = ?" for source in sources)
-    setting = ", ".join(f"{name_of(source)} = ?" for source in sources)
-    of_key = " AND ".join(f"{name_of(child.columns[place])} = ?" for place in child.key)
+    name, old = name_of(reference.child), [former[place] for place in places]
     new = dict(zip(sources, (twin[place] for place in places), strict=True))
-    query = f"SELECT {columns} FROM main.{name} WHERE {referring}"
-    for row in list(database.execute(query, [former[place] for place in places])):
+    setting = equal(new, new.values(), ", ")
+    for row in selected(database, child.columns, f"FROM main.{name} WHERE {equal(sources, old)}", old):
         key = tuple(row[place] for place in child.key)
+        update = f"UPDATE OR ABORT main.{name} SET {setting} WHERE {keyed(child, key)}"
         try:
-            database.execute(f"UPDATE OR ABORT main.{name} SET {setting} WHERE {of_key}", (*new.values(), *key))
+            database.execute(update, bound((*new.values(), *key)))
         except apsw.ConstraintError:
             delete_row(database, reference.child, child, key)
             yield row, tuple(new.get(column, value) for column, value in zip(child.columns, row, strict=True))

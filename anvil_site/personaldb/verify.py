@@ -20,6 +20,7 @@ from anvil_site.personaldb.taking import open_live
 from dataplane.personaldb.entries import BadEntry, key_name
 from dataplane.personaldb.schema import NotShareable, Table, read_schema
 from dataplane.personaldb.tables import compare_with, difference
+from dataplane.personaldb.values import rows_of
 
 _NAMED: Final = 10
 """Rows that are not right."""
@@ -108,10 +109,8 @@ def _wrong_rows(agreed: AgreedCopy, replayed: apsw.Connection) -> Iterator[str]:
 
 
 def _row_of(change: apsw.TableChange, table: Table) -> str:
-    try:
-        row = change.old or change.new or ()
-    except UnicodeDecodeError:
-        return "a row with a text that is no UTF-8"
+    old, new = rows_of(change)
+    row = old or new or ()
     return "row " + ", ".join(repr(row[place]) for place in table.key)
 
 

@@ -22,6 +22,7 @@ from dataplane.personaldb.schema import (
     read_snapshot_schema,
     tables_of,
 )
+from dataplane.personaldb.values import RawText, rows_of
 
 
 def _answer(task: dict[str, Any], data: bytes) -> bytes:
@@ -98,7 +99,8 @@ def _changes(data: bytes, tables: dict[str, Any]) -> dict[str, dict[str, int]]:
 
 def _sets_key(change: Any) -> bool:
     """Then it could replace another row than the one that it names."""
-    old, new = change.old, change.new
+    old, new = rows_of(change)
+    assert old is not None and new is not None, "updates have both"
     return any(new[place] is not apsw.no_change and new[place] != old[place] for place in change.pk_columns)
 
 
@@ -108,8 +110,11 @@ def _rows(data: bytes, tables: list[str]) -> dict[str, str]:
     try:
         for change in apsw.Changeset.iter(data):
             if change.name in tables:
-                row = change.old or change.new or ()
-                name = row_name(change.name, [row[place] for place in sorted(change.pk_columns)])
+                old, new = rows_of(change)
+                key = [(old or new or ())[place] for place in sorted(change.pk_columns)]
+                name = row_name(change.name, key)
+                if any(isinstance(value, RawText) for value in key):
+                    raise NotShareable(f"the key of {name[:60]!r} is no UTF-8: it takes rights to the table")
                 if len(name.encode()) > MAX_NAME_BYTES:
                     raise NotShareable(
                         f"the key of {name[:60]!r}... has over {MAX_NAME_BYTES} bytes: it takes rights to the table"

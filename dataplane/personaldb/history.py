@@ -24,7 +24,8 @@ from dataplane.personaldb.schema import (
     read_snapshot_schema,
     tables_of,
 )
-from dataplane.personaldb.tables import apply_agreed, name_of
+from dataplane.personaldb.tables import apply_agreed
+from dataplane.personaldb.values import name_of
 
 
 def take_step(database: apsw.Connection, schema: Schema, kind: Kind, payload: bytes) -> Schema:

@@ -15,8 +15,8 @@ from urllib.parse import quote
 import apsw
 
 from dataplane.personaldb.schema import Table
+from dataplane.personaldb.values import Row, bound, equal, mark, name_of, rows_of, selected
 
-Row = tuple[Any, ...]
 Tables = Mapping[str, Table]
 Result = TypeVar("Result")
 
@@ -74,11 +74,6 @@ def compare_with(database: apsw.Connection, agreed: Path) -> None:
     """For `difference`."""
     database.execute("ATTACH ? AS agreed", (f"file:{quote(str(agreed.absolute()))}?mode=ro",))
     database.execute("ATTACH ':memory:' AS scratch_new; ATTACH ':memory:' AS scratch_old")
-
-
-def name_of(text: str) -> str:
-    """As SQL writes it."""
-    return '"' + text.replace('"', '""') + '"'
 
 
 def difference(database: apsw.Connection, tables: Tables, touched: Touched | None = None) -> bytes:
@@ -169,7 +164,8 @@ def parts(changeset: bytes, most: int) -> Iterator[bytes]:
     builder, size = apsw.ChangesetBuilder(), 0  # type: ignore[no-untyped-call]
     for change in apsw.Changeset.iter(changeset):
         builder.add_change(change)
-        size += sum(len(value) if isinstance(value, str | bytes) else 9 for value in change.new or change.old or ())
+        old, new = rows_of(change)
+        size += sum(len(value) if isinstance(value, str | bytes) else 9 for value in bound(new or old or ()))
         if size >= most:
             yield builder.output()
             builder.close()
@@ -273,25 +269,24 @@ def merged(row: Row, new: Row | None) -> Row:
 
 
 def find_row(database: apsw.Connection, file: str, name: str, table: Table, key: Row) -> Row | None:
-    columns = ", ".join(map(name_of, table.columns))
-    query = f"SELECT {columns} FROM {file}.{name_of(name)} WHERE {_keyed(table)}"
-    return next(iter(list(database.execute(query, key))), None)
+    source = f"FROM {file}.{name_of(name)} WHERE {keyed(table, key)}"
+    return next(iter(selected(database, table.columns, source, key)), None)
 
 
 def delete_row(database: apsw.Connection, name: str, table: Table, key: Row) -> None:
-    database.execute(f"DELETE FROM main.{name_of(name)} WHERE {_keyed(table)}", key)
+    database.execute(f"DELETE FROM main.{name_of(name)} WHERE {keyed(table, key)}", bound(key))
 
 
 def put_row(database: apsw.Connection, name: str, table: Table, row: Row) -> bool:
     """In place of one with its key. False where a constraint forbids it: then nothing has changed."""
-    columns, marks = ", ".join(map(name_of, table.columns)), ", ".join("?" * len(row))
+    columns, marks = ", ".join(map(name_of, table.columns)), ", ".join(map(mark, row))
     changed = [column for place, column in enumerate(table.columns) if place not in table.key]
     key = ", ".join(name_of(table.columns[place]) for place in table.key)
     setting = ", ".join(f"{name_of(column)} = excluded.{name_of(column)}" for column in changed)
     action = f"UPDATE SET {setting}" if changed else "NOTHING"
     query = f"INSERT OR ABORT INTO main.{name_of(name)} ({columns}) VALUES ({marks}) ON CONFLICT ({key}) DO {action}"
     try:
-        database.execute(query, row)
+        database.execute(query, bound(row))
     except apsw.ConstraintError:
         return False
     return True
@@ -329,14 +324,11 @@ def in_transaction(database: apsw.Connection, work: Callable[[], Result]) -> Res
     return result
 
 
-def _keyed(table: Table) -> str:
-    return " AND ".join(f"{name_of(table.columns[place])} = ?" for place in table.key)
+def keyed(table: Table, key: Row) -> str:
+    """The condition for the row with this key."""
+    return equal((table.columns[place] for place in table.key), key)
 
 
 def _copied(change: Any) -> Change:
     """Of an object that is gone after its turn."""
-    return Change(change.name, change.op, _values(change.old), _values(change.new))
-
-
-def _values(row: Sequence[Any] | None) -> Row | None:
-    return None if row is None else tuple(row)
+    return Change(change.name, change.op, *rows_of(change))
