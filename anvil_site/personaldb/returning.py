@@ -14,7 +14,7 @@ import apsw
 
 from dataplane.personaldb.schema import Table
 from dataplane.personaldb.tables import joined
-from dataplane.personaldb.values import Row, alone, rows_of
+from dataplane.personaldb.values import Row, alone, row_with_key
 
 Place = tuple[str, Row]
 """A table, and a primary key."""
@@ -60,7 +60,6 @@ def _changes(changesets: Iterable[bytes]) -> Iterator[Any]:
 
 def _place(change: Any) -> Place | None:
     """None where the key is no number."""
-    old, new = rows_of(change)
-    row = old or new or ()
+    row = row_with_key(change)
     key = tuple(row[place] for place in change.pk_columns)
     return (change.name, key) if len(key) == 1 and isinstance(key[0], int) else None

@@ -20,7 +20,7 @@ from anvil_site.personaldb.taking import open_live
 from dataplane.personaldb.entries import BadEntry, key_name
 from dataplane.personaldb.schema import NotShareable, Table, read_schema
 from dataplane.personaldb.tables import compare_with, difference
-from dataplane.personaldb.values import rows_of
+from dataplane.personaldb.values import row_with_key
 
 _NAMED: Final = 10
 """Rows that are not right."""
@@ -109,8 +109,7 @@ def _wrong_rows(agreed: AgreedCopy, replayed: apsw.Connection) -> Iterator[str]:
 
 
 def _row_of(change: apsw.TableChange, table: Table) -> str:
-    old, new = rows_of(change)
-    row = old or new or ()
+    row = row_with_key(change)
     return "row " + ", ".join(repr(row[place]) for place in table.key)
 
 

@@ -22,7 +22,7 @@ from dataplane.personaldb.schema import (
     read_snapshot_schema,
     tables_of,
 )
-from dataplane.personaldb.values import RawText, rows_of
+from dataplane.personaldb.values import RawText, row_with_key, rows_of
 
 
 def _answer(task: dict[str, Any], data: bytes) -> bytes:
@@ -110,8 +110,8 @@ def _rows(data: bytes, tables: list[str]) -> dict[str, str]:
     try:
         for change in apsw.Changeset.iter(data):
             if change.name in tables:
-                old, new = rows_of(change)
-                key = [(old or new or ())[place] for place in sorted(change.pk_columns)]
+                row = row_with_key(change)
+                key = [row[place] for place in sorted(change.pk_columns)]
                 name = row_name(change.name, key)
                 if any(isinstance(value, RawText) for value in key):
                     raise NotShareable(f"the key of {name[:60]!r} is no UTF-8: it takes rights to the table")

@@ -99,8 +99,14 @@ def rows_of(change: Any) -> tuple[Row | None, Row | None]:
         return read_rows(change)
 
 
+def row_with_key(change: Any) -> Row:
+    """Of the two the one that has the primary key."""
+    old, new = rows_of(change)
+    return old or new or ()
+
+
 def read_rows(change: Any) -> tuple[Row | None, Row | None]:
-    """The same out of its bytes, as SQLite has just written them."""
+    """As `rows_of`, out of its bytes, as SQLite has just written them."""
     changeset, place = alone(change)
     values, count = _values(changeset, place + 1), change.column_count
     if change.op == "UPDATE":

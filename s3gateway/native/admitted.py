@@ -92,10 +92,10 @@ class AdmittedCall:
                 await call.authorization.learn_rules(call.bucket)
                 await call.authorization.before_look_up()
             version = await call.find_object(with_content=content)
-            link = version if not version.size and is_link(version) else None
+            link = version if is_link(version) else None
             if link is not None:
                 version = await read_target(call, call.bucket, link)
-            if version.seal is not None and is_customers(version.seal):
+            if is_customers(version.seal):
                 raise CustomerKeyNeeded(version.key)
             if content:
                 require_restored(call.settings, version)
