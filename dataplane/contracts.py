@@ -402,7 +402,7 @@ class ObjectVersion:
     replication: str = ""  # a `ReplicationStatus`
     restored_until: datetime | None = None
     """Until when an object of `ARCHIVES` is said to be restored."""
-    parts_start: int = 0  # where the first of `parts` begins: a range comes with those that it touches
+    parts_start: int = 0  # where the first of `parts` begins: a `Portion` comes with those that it touches
 
 
 @dataclass(frozen=True, slots=True)

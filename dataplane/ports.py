@@ -25,6 +25,10 @@ from dataplane.seals import NamedKey
 
 Slice = tuple[int, int | None]
 """Bytes of an object whose size is not known, as Python slices them: (-5, None) are the last five."""
+FAR = 1 << 62
+"""Beyond the end of every object, and within a `bigint`."""
+Portion = Slice | int
+"""What is wanted of an object: some bytes, or one part by its place among those that the object has, from 1."""
 
 
 class Digest(Protocol):

@@ -66,7 +66,7 @@ from dataplane.metadata.versions import (
 from dataplane.metadata.versions.batch_items import Refusal, identity, weight_bytes
 from dataplane.metadata.versions.lookup import Lookup
 from dataplane.pages import ObjectPage, PartPage, UploadPage, VersionPage
-from dataplane.ports import Slice
+from dataplane.ports import Portion
 
 Result = TypeVar("Result")
 
@@ -179,7 +179,7 @@ class MetadataStore:
         raise OperationAborted(f"the key {key!r}")
 
     async def lookup_range(
-        self, bucket: BucketRecord, key: str, version_id: str | None, wanted: Slice
+        self, bucket: BucketRecord, key: str, version_id: str | None, wanted: Portion
     ) -> ObjectVersion | None:
         """The current version (None) or the one with this id, with the parts that `wanted` touches."""
         if "\0" in key or "\0" in (version_id or ""):

@@ -24,7 +24,7 @@ from dataplane.contracts import (
 from dataplane.errors import DomainError
 from dataplane.pages import ObjectPage
 from dataplane.personaldb.shared_group import SharedGroup
-from dataplane.ports import ObjectLister
+from dataplane.ports import ObjectLister, Slice
 from dataplane.seals import ObjectSeal
 from dataplane.search.query import Query
 from dataplane.search.searches import Page, Searches
@@ -100,8 +100,10 @@ class Admitted(Protocol):
         """Raises `BucketNotEmpty`."""
         ...
 
-    async def find_object(self, key: str = "", *, content: bool = False) -> ObjectVersion:
+    async def find_object(self, key: str = "", *, content: bool = False, wanted: Slice | None = None) -> ObjectVersion:
         """The object that is wanted, or the named one of many, ready to be read where `content` is.
+
+        `wanted`: the only bytes that will be read.
 
         Raises `NoSuchKey`, `NoSuchVersion`, `MarkerNotAllowed`, `CustomerKeyNeeded`, `NotRestored`.
         """

@@ -15,11 +15,12 @@ from datetime import UTC, datetime
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from dataplane.contracts import NULL_VERSION, ObjectVersion
+from dataplane.contracts import NO_CONDITIONS, NULL_VERSION, ObjectVersion, WriteConditions
 from dataplane.errors import DomainError, InvalidArgument, InvalidContinuationToken, InvalidKey, InvalidRange
 from dataplane.guards import Fence, FormerPut, Guards, PutToken
 from dataplane.native.v1 import objects_pb2 as messages
 from dataplane.objects.results import PutResult
+from dataplane.ports import FAR, Slice
 
 MAX_PAGE: Final = 1000
 MAX_PIECE_BYTES: Final = 1 << 20
@@ -31,7 +32,6 @@ _DEFAULT_CONTENT_TYPE: Final = "binary/octet-stream"
 _NAME: Final = re.compile(r"[!#$%&'*+\-.^_`|~0-9a-z]{1,1024}")
 _TOKEN: Final = re.compile(r"[!-~]{1,64}")
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
-_UNGUARDED: Final = Guards()
 _HEADERS: Final = (
     "content_type",
     "content_encoding",
@@ -104,10 +104,10 @@ def etag_of(etag: str, name: str) -> str:
     return etag
 
 
-def guards_of(conditions: messages.Conditions, token: PutToken | None = None) -> Guards:
+def guards_of(conditions: messages.Conditions, token: PutToken | None = None) -> WriteConditions:
     """Raises `InvalidArgument` where they exclude each other."""
     if token is None and not conditions.ByteSize():
-        return _UNGUARDED
+        return NO_CONDITIONS
     etag = etag_of(conditions.etag, "conditions.etag") if conditions.etag else None
     there = bool(etag or conditions.version_id or conditions.metadata)
     if conditions.absent and there:
@@ -137,6 +137,13 @@ def token_of(request: Any) -> PutToken | None:
     if _TOKEN.fullmatch(token) is None:
         raise InvalidArgument("idempotency_key", token[:100], "it has 1 to 64 printable ASCII characters")
     return PutToken(token, hashlib.sha256(request.SerializeToString(deterministic=True)).digest())
+
+
+def slice_of(offset: int, length: int) -> Slice | None:
+    """Holds what `span_of` will be, while the size is not known. None: all of the object."""
+    if offset < 0 or length <= 0:
+        return (offset, None) if offset else None
+    return offset, min(offset + length, FAR)
 
 
 def span_of(offset: int, length: int, size: int) -> tuple[int, int]:

@@ -18,7 +18,7 @@ from dataplane.errors import InvalidArgument, MarkerNotAllowed, NoSuchKey, NoSuc
 from dataplane.objects.long_reads import LongReads
 from dataplane.objects.metadata_port import Metadata
 from dataplane.objects.sealed import key_of
-from dataplane.ports import Slice
+from dataplane.ports import Portion
 from dataplane.shards.reader import ShardReader
 
 logger = logging.getLogger(__name__)
@@ -43,7 +43,7 @@ class Reading:
         self._envelope = envelope
 
     async def find(
-        self, bucket: BucketRecord, key: str, version_id: str | None, *, content: bool, wanted: Slice | None = None
+        self, bucket: BucketRecord, key: str, version_id: str | None, *, content: bool, wanted: Portion | None = None
     ) -> ObjectVersion:
         """The current version (None), or the named one ("" is the null version); never a delete marker.
 

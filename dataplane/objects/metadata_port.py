@@ -35,7 +35,7 @@ from dataplane.contracts import (
 from dataplane.errors import DomainError
 from dataplane.guards import FormerPut, PutToken
 from dataplane.pages import ObjectPage, PartPage, UploadPage, VersionPage
-from dataplane.ports import Slice
+from dataplane.ports import Portion
 
 
 class Metadata(Protocol):
@@ -46,7 +46,7 @@ class Metadata(Protocol):
     ) -> ObjectVersion | None: ...
 
     async def lookup_range(
-        self, bucket: BucketRecord, key: str, version_id: str | None, wanted: Slice
+        self, bucket: BucketRecord, key: str, version_id: str | None, wanted: Portion
     ) -> ObjectVersion | None: ...
 
     async def put(

@@ -44,7 +44,7 @@ from dataplane.objects.results import PutResult
 from dataplane.objects.sealed import Seals, shown
 from dataplane.objects.settings import ObjectSettings
 from dataplane.pages import ObjectPage, PartPage, UploadPage, VersionPage
-from dataplane.ports import Body, Slice
+from dataplane.ports import Body, Portion
 from dataplane.seals import ObjectSeal
 from dataplane.shards.reader import ShardReader
 from dataplane.shards.writer import ShardWriter
@@ -100,7 +100,7 @@ class ObjectStore:
         return await self._reading.find(bucket, key, version_id, content=False)
 
     async def open(
-        self, bucket: BucketRecord, key: str, version_id: str | None = None, *, wanted: Slice | None = None
+        self, bucket: BucketRecord, key: str, version_id: str | None = None, *, wanted: Portion | None = None
     ) -> ObjectVersion:
         """As `head`, with what `read`, `inline_bytes` and `copy` need.
 

@@ -1,4 +1,4 @@
-"""The Range header and part numbers as byte intervals. Pure; knows sizes, not objects.
+"""The headers that name a range, as byte intervals. Pure; knows sizes, not objects.
 
 S3 serves one range at a time. What is not one well-formed byte range is ignored: the whole object is the answer.
 """
@@ -6,16 +6,13 @@ S3 serves one range at a time. What is not one well-formed byte range is ignored
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 from typing import Final
 
 from dataplane.errors import InvalidRange
-from dataplane.ports import Slice
+from dataplane.ports import FAR, Slice
 from s3gateway.http.errors import invalid_argument
 
 _ONE_RANGE: Final = re.compile(r"bytes=([0-9]{0,20})-([0-9]{0,20})", re.ASCII)
-_FAR: Final = 1 << 62
-"""Beyond the end of every object."""
 _COPY_RANGE: Final = re.compile(r"bytes=([0-9]{1,20})-([0-9]{1,20})", re.ASCII)
 
 
@@ -44,7 +41,7 @@ def as_slice(header: str) -> Slice | None:
     match = _ONE_RANGE.fullmatch(header.strip())
     if match is None:
         return None
-    start, stop = min(int(match[1] or 0), _FAR), min(int(match[2] or 0) + 1, _FAR)
+    start, stop = min(int(match[1] or 0), FAR), min(int(match[2] or 0) + 1, FAR)
     if not match[1]:
         return (1 - stop, None) if stop > 1 else None
     if not match[2]:
@@ -79,12 +76,6 @@ def parse_copy_range(header: str, size: int) -> tuple[int, int]:
             "x-amz-copy-source-range", header, f"Range specified is not valid for source object of size: {size}"
         )
     return start, stop
-
-
-def part_interval(sizes: Sequence[int], index: int) -> tuple[int, int]:
-    """`[start, stop)` of the part at `index` (from 0) of an object whose parts have these sizes."""
-    start = sum(sizes[:index])
-    return start, start + sizes[index]
 
 
 def content_range(start: int, stop: int, size: int) -> bytes:

@@ -12,6 +12,7 @@ from dataplane.errors import AccessDenied, CustomerKeyNeeded, DomainError, Inval
 from dataplane.native.authorizer import PlannedCopy
 from dataplane.pages import ObjectPage
 from dataplane.personaldb.shared_group import SharedGroup
+from dataplane.ports import Slice
 from dataplane.seals import ObjectSeal
 from dataplane.search.query import Query
 from dataplane.search.searches import Page, Searches
@@ -84,17 +85,17 @@ class AdmittedCall:
         with refusing(self._call):
             await delete_bucket(self._call)
 
-    async def find_object(self, key: str = "", *, content: bool = False) -> ObjectVersion:
+    async def find_object(self, key: str = "", *, content: bool = False, wanted: Slice | None = None) -> ObjectVersion:
         call = self._call if not key else self._of_key(key)
         try:
             if key:
                 check_key(key)
                 await call.authorization.learn_rules(call.bucket)
                 await call.authorization.before_look_up()
-            version = await call.find_object(with_content=content)
+            version = await call.find_object(with_content=content, wanted=wanted)
             link = version if is_link(version) else None
             if link is not None:
-                version = await read_target(call, call.bucket, link)
+                version = await read_target(call, call.bucket, link, with_content=content, wanted=wanted)
             if is_customers(version.seal):
                 raise CustomerKeyNeeded(version.key)
             if content:

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataplane.access.rules import PublicAccessBlock
 from dataplane.contracts import BucketRecord, DocumentKind, ObjectVersion
 from dataplane.errors import MarkerNotAllowed, NoSuchKey
-from dataplane.ports import Slice
+from dataplane.ports import Portion
 from s3gateway.admission.inflight import Flight
 from s3gateway.authorization.bucket_lookup import find_bucket
 from s3gateway.authorization.context import RequestContext
@@ -131,7 +131,7 @@ class Call:
         """Takes so much of the worker's memory until the request is over. Raises `Overloaded`."""
         await self.flight.hold(count)
 
-    async def find_object(self, *, with_content: bool = False, wanted: Slice | None = None) -> ObjectVersion:
+    async def find_object(self, *, with_content: bool = False, wanted: Portion | None = None) -> ObjectVersion:
         """The object of the address, or the version that the query names, for a caller who may have it.
 
         `wanted`: the only bytes of the content that will be read.

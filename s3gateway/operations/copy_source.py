@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.contracts import BucketRecord, DocumentKind, ObjectVersion
 from dataplane.errors import BrokenLink, MarkerNotAllowed, NotFound
+from dataplane.ports import Portion
 from s3gateway.authorization.bucket_lookup import EXPECTED_SOURCE_OWNER, check_expected_owner
 from s3gateway.authorization.condition_values import Known
 from s3gateway.authorization.context import CopiedObject
@@ -47,17 +48,17 @@ class CopySource(NamedTuple):
         return [(b"x-amz-copy-source-version-id", version_header(self.version.version_id))]
 
 
-async def open_copy_source(call: Call) -> CopySource:
-    """Raises what a GetObject of the source would, and `PreconditionFailed`."""
+async def open_copy_source(call: Call, wanted: Portion | None = None) -> CopySource:
+    """`wanted`: all that will be copied. Raises what a GetObject of the source would, and `PreconditionFailed`."""
     _refuse_range(call)
     sources = [parse_copy_source(text) for text in spellings(call.request.header(b"x-amz-copy-source") or "")]
     name, _, version_text = sources[0]
     version_id = None if version_text is None else parse_version_id(version_text)
     bucket = call.bucket if name == call.bucket.name else await call.find_bucket(name)
     check_expected_owner(call.request, bucket, EXPECTED_SOURCE_OWNER)
-    version = await read_first(call, bucket, [key for _, key, _ in sources], version_text)
+    version = await read_first(call, bucket, [key for _, key, _ in sources], version_text, wanted)
     if is_link(version):
-        version = await read_target(call, bucket, version)
+        version = await read_target(call, bucket, version, wanted=wanted)
     version = await unsealed(call, bucket, version, COPY_SOURCE_CUSTOMER)
     require_conditions(call, version, OF_COPY_SOURCE)
     if DocumentKind.LOGGING in bucket.documents:
@@ -79,17 +80,21 @@ def spellings(source: str) -> tuple[str, ...]:
 
 
 async def read_first(
-    call: Call, bucket: BucketRecord, keys: Sequence[str], version_text: str | None = None
+    call: Call,
+    bucket: BucketRecord,
+    keys: Sequence[str],
+    version_text: str | None = None,
+    wanted: Portion | None = None,
 ) -> ObjectVersion:
     """The first of `keys` that is there for the caller. Raises what `read_source` raises of the first one."""
     first, *others = keys
     try:
-        return await read_source(call, bucket, first, version_text)
+        return await read_source(call, bucket, first, version_text, wanted=wanted)
     except (NotFound, S3Error) as error:
         if not others or (isinstance(error, S3Error) and error.code != "AccessDenied"):
             raise
         with suppress(NotFound, S3Error):
-            return await read_source(call, bucket, others[0], version_text)
+            return await read_source(call, bucket, others[0], version_text, wanted=wanted)
         raise
 
 
@@ -105,15 +110,26 @@ def _refuse_range(call: Call) -> None:
             )
 
 
-async def read_source(call: Call, bucket: BucketRecord, key: str, version_text: str | None = None) -> ObjectVersion:
-    """An object that the address does not name, opened for who may read it. Raises what a GetObject of it would."""
+async def read_source(
+    call: Call,
+    bucket: BucketRecord,
+    key: str,
+    version_text: str | None = None,
+    *,
+    with_content: bool = True,
+    wanted: Portion | None = None,
+) -> ObjectVersion:
+    """An object that the address does not name, as `Call.find_object` gives it. Raises what a GetObject of it would."""
     version_id = None if version_text is None else parse_version_id(version_text)
-    wanted = ("s3:GetObject" if version_id is None else "s3:GetObjectVersion",)
-    tags = await call.authorization.existing_tags(bucket, key, version_id, wanted)
-    access = Access(OBJECT_READ, wanted, bucket, key, Known(version_text, existing_tags=tags))
+    actions = ("s3:GetObject" if version_id is None else "s3:GetObjectVersion",)
+    tags = await call.authorization.existing_tags(bucket, key, version_id, actions)
+    access = Access(OBJECT_READ, actions, bucket, key, Known(version_text, existing_tags=tags))
     awaits_acl = not await call.authorization.allows(access)
     try:
-        version = await call.objects.open(bucket, key, version_id)
+        if with_content:
+            version = await call.objects.open(bucket, key, version_id, wanted=wanted)
+        else:
+            version = await call.objects.head(bucket, key, version_id)
     except (NotFound, MarkerNotAllowed) as error:
         if awaits_acl:
             raise S3Error("AccessDenied") from None
@@ -131,11 +147,13 @@ async def read_source(call: Call, bucket: BucketRecord, key: str, version_text: 
     return version
 
 
-async def read_target(call: Call, bucket: BucketRecord, link: ObjectVersion) -> ObjectVersion:
-    """What `link` points to, opened for who may read it. Raises `BrokenLink`, and AccessDenied."""
+async def read_target(
+    call: Call, bucket: BucketRecord, link: ObjectVersion, *, with_content: bool = True, wanted: Portion | None = None
+) -> ObjectVersion:
+    """What `link` points to, as `read_source` gives it. Raises `BrokenLink`, and AccessDenied."""
     key, version_text = target_name(bucket.name, link)
     try:
-        target = await read_source(call, bucket, key, version_text)
+        target = await read_source(call, bucket, key, version_text, with_content=with_content, wanted=wanted)
     except NotFound:
         raise BrokenLink(link.key, key, "does not exist") from None
     if is_link(target):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from s3gateway.admission.memory import memory_of_copy
-from s3gateway.http.ranges import parse_copy_range
+from s3gateway.http.ranges import as_slice, parse_copy_range
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import MAX_COPY_BYTES, open_copy_source, too_large
@@ -22,9 +22,9 @@ async def upload_part_copy(call: Call) -> Response:
     number = parse_part_number(query.get("partNumber"))
     upload = await call.objects.upload(call.bucket, call.key, query.get("uploadId"))
     seal = await unsealed_upload(call, upload)
-    source = await open_copy_source(call)
-    require_restored_source(call.settings, source.version)
     header = call.request.header(b"x-amz-copy-source-range")
+    source = await open_copy_source(call, None if header is None else as_slice(header))
+    require_restored_source(call.settings, source.version)
     start, stop = (0, source.version.size) if header is None else parse_copy_range(header, source.version.size)
     if stop - start > MAX_COPY_BYTES:
         raise too_large()

@@ -12,12 +12,12 @@ from typing import Final
 
 from dataplane.contracts import Checksum, DocumentKind, ObjectVersion
 from dataplane.errors import NotModified
-from dataplane.ports import Slice
+from dataplane.ports import Portion
 from s3gateway.admission.memory import memory_of_reply
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.headers import Header, etag_header, http_date, parse_http_date, sendable
 from s3gateway.http.preconditions import check_read, parse_etags, read_conditions
-from s3gateway.http.ranges import as_slice, content_range, parse_range, part_interval
+from s3gateway.http.ranges import as_slice, content_range, parse_range
 from s3gateway.http.request import Query, S3Request, header_text
 from s3gateway.http.response import Piece, Response
 from s3gateway.operations.bucket_lifecycle import expiration_headers
@@ -58,7 +58,7 @@ async def _answer(call: Call, *, with_body: bool) -> Response:
     query = request.query if request.raw_query else None
     named = query is not None and "versionId" in query
     part_number = None if query is None else query.find("partNumber")
-    version = await _find(call, with_body=with_body, with_parts=part_number is not None)
+    version = await _find(call, with_body=with_body, part_number=part_number)
     conditions = read_conditions(request.headers)
     if conditions is not None:
         try:
@@ -106,16 +106,17 @@ async def _answer(call: Call, *, with_body: bool) -> Response:
     return Response(status, headers, Begun(await anext(pieces), pieces), stop - start)
 
 
-async def _find(call: Call, *, with_body: bool, with_parts: bool) -> ObjectVersion:
+async def _find(call: Call, *, with_body: bool, part_number: str | None) -> ObjectVersion:
     """The version that is meant, for who may read it. Parts and body are looked up only where they are needed."""
     headers = call.request.headers
     reads = with_body or _asks_for_checksum(call.request)
     # A hidden checksum may have to be made of those of the parts.
-    needs_content = with_body or with_parts or (reads and CUSTOMER_ALGORITHM in headers)
-    version = await call.find_object(with_content=needs_content, wanted=_wanted(headers) if with_body else None)
+    needs_content = with_body or part_number is not None or (reads and CUSTOMER_ALGORITHM in headers)
+    wanted = _wanted(headers, part_number) if with_body or part_number is not None else None
+    version = await call.find_object(with_content=needs_content, wanted=wanted)
     link = version if version.user_metadata and is_link(version) else None
     if link is not None:
-        version = await read_target(call, call.bucket, link)
+        version = await read_target(call, call.bucket, link, with_content=needs_content, wanted=wanted)
     if version.seal is not None or CUSTOMER_ALGORITHM in headers:
         version = await unsealed(call, call.bucket, version, reads=reads)
     if with_body:
@@ -123,8 +124,10 @@ async def _find(call: Call, *, with_body: bool, with_parts: bool) -> ObjectVersi
     return version if link is None else seen_through(link, version)
 
 
-def _wanted(headers: Mapping[bytes, bytes]) -> Slice | None:
-    """None where all of the object may be the answer."""
+def _wanted(headers: Mapping[bytes, bytes], part_number: str | None) -> Portion | None:
+    """None where all of the object may be the answer. What is malformed is refused later, to who may have it."""
+    if part_number is not None:
+        return _as_number(part_number)
     asked = headers.get(b"range")
     return None if asked is None or b"if-range" in headers else as_slice(header_text(asked))
 
@@ -173,8 +176,12 @@ def _not_modified(version: ObjectVersion, *, named: bool) -> Response:
     return Response(304, headers + read_version_headers(version, named=named))
 
 
+def _as_number(value: str) -> int:
+    return int(value) if value.isascii() and value.isdecimal() and len(value) <= 6 else 0
+
+
 def _parse_part_number(value: str) -> int:
-    number = int(value) if value.isascii() and value.isdecimal() and len(value) <= 6 else 0
+    number = _as_number(value)
     if not 1 <= number <= MAX_PART_NUMBER:
         raise invalid_argument(
             "partNumber", value, f"Part number must be an integer between 1 and {MAX_PART_NUMBER}, inclusive"
@@ -183,7 +190,8 @@ def _parse_part_number(value: str) -> int:
 
 
 def _part(version: ObjectVersion, number: int, headers: list[Header]) -> tuple[tuple[int, int], Checksum | None]:
-    """Interval and checksum of part `number`; an object that was not uploaded in parts is its own part 1."""
+    """Interval and checksum of part `number`, which `version` was looked up for. An object that was not uploaded in
+    parts is its own part 1."""
     count = version.part_count or 1
     if number > count:
         raise S3Error("InvalidPartNumber", fields={"ActualPartCount": str(count), "PartNumberRequested": str(number)})
@@ -192,11 +200,11 @@ def _part(version: ObjectVersion, number: int, headers: list[Header]) -> tuple[t
     headers.append((b"x-amz-mp-parts-count", b"%d" % count))
     if not version.parts:
         return (0, version.size), version.checksum
-    part = version.parts[number - 1]
+    [part] = version.parts
     checksum = part.checksum
     if checksum is not None and version.checksum is not None:
         checksum = Checksum(checksum.algorithm, checksum.value, version.checksum.type)
-    return part_interval([piece.size for piece in version.parts], number - 1), checksum
+    return (version.parts_start, version.parts_start + part.size), checksum
 
 
 def _range(version: ObjectVersion, header: str, if_range: bytes | None) -> tuple[int, int] | None:

@@ -13,7 +13,7 @@ from dataplane.errors import InvalidContinuationToken, InvalidRange
 from s3gateway.body.checksums import encode_checksum, is_checksum_value
 from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import decode_words, encode_words
-from s3gateway.http.ranges import as_slice, parse_copy_range, parse_range, part_interval
+from s3gateway.http.ranges import as_slice, parse_copy_range, parse_range
 from s3gateway.shapes.listing_tokens import OBJECTS, decode_token, encode_token
 
 texts = st.text(alphabet=st.characters(exclude_categories=("Cs",), exclude_characters="\0"), max_size=60)
@@ -66,15 +66,6 @@ def test_no_copy_range_reaches_outside_its_source(header: str, size: int) -> Non
         assert error.code == "InvalidArgument"
         return
     assert 0 <= start < stop <= size
-
-
-@given(sizes=st.lists(st.integers(0, 10), min_size=1, max_size=8))
-def test_parts_follow_each_other(sizes: list[int]) -> None:
-    end = 0
-    for place, size in enumerate(sizes):
-        start, stop = part_interval(sizes, place)
-        assert (start, stop) == (end, end + size)
-        end = stop
 
 
 @given(after=texts)

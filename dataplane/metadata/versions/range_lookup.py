@@ -1,4 +1,4 @@
-"""Reading a version for a range of its bytes: with it come only the parts that the range touches, in one statement.
+"""Reading a version for a range or for one part: with it come only the parts that hold those bytes, in one statement.
 
 A multipart object may have ten thousand parts, and readers of columnar files ask for one small range after another.
 """
@@ -15,18 +15,22 @@ from dataplane.metadata.models import BlobRow, VersionPartRow
 from dataplane.metadata.versions.lookup import BY_ID, IS_CURRENT, IS_NULL_VERSION, Lookup, read_row, version_query
 from dataplane.metadata.versions.rows import BLOB_FIELDS, PART_FIELDS, VERSION_FIELDS, read_part
 from dataplane.metrics import DATABASE_LOOKUP
-from dataplane.ports import Slice
+from dataplane.ports import Portion
 
 _FIRST_PART = 1 + len(VERSION_FIELDS) + len(BLOB_FIELDS)
 
 _PARTS = f"""
     LEFT JOIN LATERAL (
         SELECT * FROM (
-            SELECT *, (sum(size) OVER (ORDER BY number))::bigint AS stop
+            SELECT *, (sum(size) OVER so_far)::bigint AS stop, count(*) OVER so_far AS place
             FROM {VERSION_PART} WHERE version_row_id = v.id AND v.part_count > 0
+            WINDOW so_far AS (ORDER BY number ROWS UNBOUNDED PRECEDING)
         ) every
-        WHERE stop > %(start)s::bigint + CASE WHEN %(start)s::bigint < 0 THEN v.size ELSE 0 END
-            AND stop - size < coalesce(%(stop)s::bigint, v.size)
+        WHERE coalesce(
+            place = %(place)s::bigint,
+            stop > %(start)s::bigint + CASE WHEN %(start)s::bigint < 0 THEN v.size ELSE 0 END
+                AND stop - size < coalesce(%(stop)s::bigint, v.size)
+        )
     ) p ON true
     LEFT JOIN LATERAL (SELECT * FROM {BLOB} WHERE id = p.blob_id LIMIT 1) pb ON true
     ORDER BY p.number
@@ -45,11 +49,12 @@ RANGE_OF_NULL_VERSION = _of_range(IS_NULL_VERSION)
 
 
 async def version_of_range(
-    pool: MetadataPool, item: Lookup, version_id: str | None, wanted: Slice
+    pool: MetadataPool, item: Lookup, version_id: str | None, wanted: Portion
 ) -> ObjectVersion | None:
     """The current version (None), or the named one, with the parts that `wanted` touches."""
     parameters: dict[str, Any] = {"bucket_id": item.bucket_id, "key": item.key, "content": True}
-    parameters |= {"start": wanted[0], "stop": wanted[1]}
+    place, (start, stop) = (wanted, (0, None)) if isinstance(wanted, int) else (None, wanted)
+    parameters |= {"place": place, "start": start, "stop": stop}
     text = RANGE_OF_CURRENT
     if version_id is not None:
         text = RANGE_OF_NULL_VERSION if version_id == NULL_VERSION else RANGE_BY_ID

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import aclosing
 from typing import Any, Final
 
-from dataplane.contracts import NO_CONDITIONS, Deleted, DeleteItem, ObjectVersion
+from dataplane.contracts import Deleted, DeleteItem, ObjectVersion
 from dataplane.errors import DomainError, EntityTooLarge, InvalidArgument, PreconditionFailed
 from dataplane.guards import PutBefore
 from dataplane.native import object_messages as values
@@ -43,8 +43,7 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
         header = first.header
         values.require_key(header.key)
         token = values.token_of(header)
-        guarded = token is not None or header.HasField("conditions")
-        guards = values.guards_of(header.conditions, token) if guarded else NO_CONDITIONS
+        guards = values.guards_of(header.conditions, token)
         wanted = Wanted(caller, "PutObject", header.bucket, header.key, headers=values.headers_of_put(header))
         async with self._authorizer.admit(wanted) as admitted:
             body = MessageBody(first, requests, admitted)
@@ -122,7 +121,7 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
         async with self._authorizer.admit(
             Wanted(caller, "GetObject", request.bucket, request.key, query=query)
         ) as admitted:
-            version = await admitted.find_object(content=True)
+            version = await admitted.find_object(content=True, wanted=values.slice_of(request.offset, request.length))
             if request.if_etag and values.etag_of(request.if_etag, "if_etag") != version.etag:
                 raise PreconditionFailed("if_etag")
             start, stop = values.span_of(request.offset, request.length, version.size)

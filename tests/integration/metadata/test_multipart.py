@@ -22,6 +22,7 @@ from dataplane.errors import ChangedSince, InvalidPart, NoSuchUpload, OperationA
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.uploads.upload_upkeep import UploadUpkeep
+from dataplane.ports import FAR, Portion
 from tests.support.metadata import (
     assert_consistent,
     make_blob,
@@ -198,14 +199,20 @@ async def test_one_blob_may_be_several_parts(store: MetadataStore, regional_url:
     assert_consistent(regional_url)
 
 
-async def test_a_range_has_the_parts_that_it_touches(store: MetadataStore, bucket: BucketRecord) -> None:
+async def test_a_range_or_a_place_has_the_parts_that_it_touches(store: MetadataStore, bucket: BucketRecord) -> None:
     upload = await store.create_upload(bucket, "k", ATTRIBUTES)
     sizes = (10, 1, 25, 7)
     parts = [await store.put_part(bucket, upload.upload_id, make_part(2 * n, size)) for n, size in enumerate(sizes, 1)]
     await store.complete_upload(bucket, upload.upload_id, make_joined(bucket, "k", tuple(parts)))
     whole = await store.lookup(bucket, "k")
     assert whole is not None
-    touched = {
+    touched: dict[Portion, list[PartRecord]] = {
+        0: [],
+        1: parts[:1],
+        3: parts[2:3],
+        5: [],
+        (-(1 << 63), None): parts,
+        ((1 << 63) - 1, FAR): [],
         (0, 1): parts[:1],
         (9, 11): parts[:2],
         (10, 11): parts[1:2],

@@ -17,6 +17,7 @@ from dataplane.native.v1 import (
     uploads_pb2,
     uploads_pb2_grpc,
 )
+from s3gateway.operations.links import LINK
 from tests.integration.node.conftest import Node, StartNode
 
 MIB = 1 << 20
@@ -37,8 +38,8 @@ class Native:
     def put(self, key: str, data: bytes, **header: Any) -> objects_pb2.PutObjectResponse:
         return self.objects.PutObject(_messages(key, data, **header), metadata=self.metadata)  # type: ignore[no-any-return]
 
-    def get(self, key: str) -> bytes:
-        request = objects_pb2.GetObjectRequest(bucket="photos", key=key)
+    def get(self, key: str, **span: int) -> bytes:
+        request = objects_pb2.GetObjectRequest(bucket="photos", key=key, **span)
         return b"".join(reply.data for reply in self.objects.GetObject(request, metadata=self.metadata))
 
     def listed(self) -> list[str]:
@@ -129,6 +130,26 @@ def _in_parts(native: Native, s3: Any) -> None:
     completed = native.uploads.CompleteUpload(request, metadata=native.metadata)
     assert native.uploads.CompleteUpload(request, metadata=native.metadata) == completed
     assert s3.get_object(Bucket="photos", Key="parts")["Body"].read() == LARGE + b"tail" == native.get("parts")
+    _some_of_the_parts(native, s3)
+
+
+def _some_of_the_parts(native: Native, s3: Any) -> None:
+    """Each way to ask for less than all, of the object and of a link to it."""
+    s3.put_object(Bucket="photos", Key="link", Metadata={LINK: "parts"})
+    for key in ("parts", "link"):
+        assert native.get(key, offset=len(LARGE) - 3, length=5) == b"endta"
+        assert native.get(key, offset=len(LARGE) + 1, length=2**63 - 1) == native.get(key, offset=-3) == b"ail"
+        second = s3.get_object(Bucket="photos", Key=key, PartNumber=2)
+        assert (second["Body"].read(), second["PartsCount"]) == (b"tail", 2)
+        assert second["ContentRange"] == f"bytes {len(LARGE)}-{len(LARGE) + 3}/{len(LARGE) + 4}"
+        for before in (0, 3):  # the second part as it is stored, and with some of the first
+            copy = {"Bucket": "photos", "Key": "copy"}
+            copy["UploadId"] = s3.create_multipart_upload(**copy)["UploadId"]
+            wanted = f"bytes={len(LARGE) - before}-{len(LARGE) + 3}"
+            part = s3.upload_part_copy(**copy, PartNumber=1, CopySource=f"photos/{key}", CopySourceRange=wanted)
+            named = [{"PartNumber": 1, "ETag": part["CopyPartResult"]["ETag"]}]
+            s3.complete_multipart_upload(**copy, MultipartUpload={"Parts": named})
+            assert native.get("copy") == b"endtail"[3 - before :]
 
 
 def _encrypted(native: Native, s3: Any) -> None:

@@ -44,7 +44,8 @@ from dataplane.errors import (
     PreconditionFailed,
 )
 from dataplane.pages import ListedObject, ListedVersion, ObjectPage, PartPage, UploadPage, VersionPage
-from dataplane.ports import Slice
+from dataplane.ports import Portion
+from tests.support.doubles.portions import narrowed
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 
@@ -105,11 +106,10 @@ class MemoryMetadata:
         return None
 
     async def lookup_range(
-        self, bucket: BucketRecord, key: str, version_id: str | None, _wanted: Slice
+        self, bucket: BucketRecord, key: str, version_id: str | None, wanted: Portion
     ) -> ObjectVersion | None:
-        if version_id is None:
-            return await self.lookup(bucket, key)
-        return await self.lookup_version(bucket, key, version_id)
+        found = await (self.lookup(bucket, key) if version_id is None else self.lookup_version(bucket, key, version_id))
+        return found and narrowed(found, wanted)
 
     async def put(
         self, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions = NO_CONDITIONS

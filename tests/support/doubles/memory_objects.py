@@ -63,9 +63,10 @@ from dataplane.errors import (
 from dataplane.guards import FormerPut, Guards, PutBefore, PutToken
 from dataplane.objects.sealed import Seals
 from dataplane.pages import ListedObject, ListedVersion, ObjectPage, PartPage, UploadPage, VersionPage
-from dataplane.ports import Body, Slice
+from dataplane.ports import Body, Portion
 from dataplane.seals import ObjectSeal
 from s3gateway.body.checksums import encode_checksum
+from tests.support.doubles.portions import narrowed
 
 _SEALED = Encryption("test", b"wrapped")
 
@@ -102,6 +103,7 @@ class MemoryObjects:
         self.min_part_bytes = min_part_bytes
         self.inline_limit_bytes = inline_limit_bytes
         self.piece_bytes = 1 << 20
+        self.parts_looked_up = 0
         self.seals = Seals(ObjectKeyRing(KeyRing("test", {"test": b"k" * 32})))
         """Real ones, over bytes that nothing is done to."""
         self._buckets: dict[int, _Bucket] = {}
@@ -132,7 +134,7 @@ class MemoryObjects:
             return version.inline.data
         if version.blob is not None:
             return self._blobs[version.blob.id]
-        return b"".join(self._blobs[part.blob.id] for part in version.parts)
+        return bytes(version.parts_start) + b"".join(self._blobs[part.blob.id] for part in version.parts)
 
     @staticmethod
     async def _drain(body: Body) -> tuple[bytes, str, Checksum | None]:
@@ -238,8 +240,13 @@ class MemoryObjects:
         return former
 
     async def open(
-        self, bucket: BucketRecord, key: str, version_id: str | None = None, *, wanted: Slice | None = None
+        self, bucket: BucketRecord, key: str, version_id: str | None = None, *, wanted: Portion | None = None
     ) -> ObjectVersion:
+        version = narrowed(self._named(bucket, key, version_id), wanted)
+        self.parts_looked_up += len(version.parts)
+        return version
+
+    def _named(self, bucket: BucketRecord, key: str, version_id: str | None) -> ObjectVersion:
         versions = self._bucket(bucket).versions.get(key, [])
         if version_id is None:
             if not versions:
@@ -258,8 +265,7 @@ class MemoryObjects:
         raise NoSuchVersion(key, version_id)
 
     async def head(self, bucket: BucketRecord, key: str, version_id: str | None = None) -> ObjectVersion:
-        version = await self.open(bucket, key, version_id)
-        return replace(version, inline=None, parts=())
+        return replace(self._named(bucket, key, version_id), inline=None, parts=())
 
     def inline_bytes(self, version: ObjectVersion) -> bytes:
         assert version.inline is not None

@@ -14,7 +14,6 @@ from typing import Any, Final
 import pytest
 
 from dataplane.contracts import BucketRecord, ObjectVersion
-from dataplane.ports import Slice
 from s3gateway.app import S3Gateway
 from s3gateway.authorization.stages import Authorization
 from s3gateway.http.errors import S3Error
@@ -74,10 +73,8 @@ TWO: Final = {
 class OfSomebodyElse(MemoryObjects):
     """Whoever has written them: all objects belong to another tenant, and no ACL gives them to others."""
 
-    async def open(
-        self, bucket: BucketRecord, key: str, version_id: str | None = None, *, wanted: Slice | None = None
-    ) -> ObjectVersion:
-        return replace(await super().open(bucket, key, version_id, wanted=wanted), owner="other", acl="")
+    def _named(self, bucket: BucketRecord, key: str, version_id: str | None) -> ObjectVersion:
+        return replace(super()._named(bucket, key, version_id), owner="other", acl="")
 
 
 class Queries:

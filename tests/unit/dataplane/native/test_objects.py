@@ -11,9 +11,10 @@ from typing import Any
 import grpc
 import pytest
 
-from dataplane.contracts import Grant, ObjectVersion, Versioning
-from dataplane.native.v1 import auth_pb2
+from dataplane.contracts import CompletedPart, Grant, ObjectAttributes, ObjectVersion, Versioning
+from dataplane.native.v1 import auth_pb2, links_pb2
 from dataplane.native.v1 import objects_pb2 as messages
+from dataplane.objects.whole_body import WholeBody
 from tests.support.native_api import Client, NativeApi, native_api, refused
 
 Code = grpc.StatusCode
@@ -75,6 +76,35 @@ async def test_what_was_put_comes_back(api: NativeApi, data: bytes) -> None:
 async def test_ranges(api: NativeApi, offset: int, length: int, expected: bytes) -> None:
     await api.client().PutObject(put("a", LARGE))
     assert (await get(api.client(), "a", offset=offset, length=length))[1] == expected
+
+
+@pytest.mark.parametrize("key", ["parts", "link"])
+@pytest.mark.parametrize(
+    ("offset", "length", "expected", "parts"),
+    [
+        (0, 0, b"aaaabbbbcccc", 3),
+        (0, 4, b"aaaa", 1),
+        (7, 2, b"bc", 2),
+        (8, 0, b"cccc", 1),
+        (5, 2**63 - 1, b"bbbcccc", 2),
+        (-3, 0, b"ccc", 1),
+        (-5, 2, b"bc", 2),
+    ],
+)
+async def test_a_range_looks_up_only_its_parts(  # noqa: PLR0917
+    api: NativeApi, key: str, offset: int, length: int, expected: bytes, parts: int
+) -> None:
+    bucket, client = api.directory.buckets["photos"], api.client()
+    upload = (await api.objects.create_upload(bucket, "parts", ObjectAttributes(owner="acme"), None, None)).upload_id
+    named = []
+    for number, data in enumerate((b"aaaa", b"bbbb", b"cccc"), 1):
+        part = await api.objects.upload_part(bucket, "parts", upload, number, WholeBody(data))
+        named.append(CompletedPart(number, part.etag))
+    await api.objects.complete_upload(bucket, "parts", upload, named)
+    await client.CreateLink(links_pb2.CreateLinkRequest(bucket="photos", key="link", target_key="parts"))
+    assert (await client.HeadObject(messages.HeadObjectRequest(bucket="photos", key=key))).size == 12
+    assert (await get(client, key, offset=offset, length=length))[1] == expected
+    assert api.objects.parts_looked_up == parts
 
 
 @pytest.mark.parametrize(

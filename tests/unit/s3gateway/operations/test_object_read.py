@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -10,6 +11,7 @@ import pytest
 
 from dataplane.contracts import BucketRecord, ObjectAttributes, ObjectHeaders, Versioning
 from dataplane.errors import ObjectDamaged
+from s3gateway.operations.links import LINK
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.requests.gateway_client import GatewayClient
@@ -236,6 +238,22 @@ async def test_a_part_by_number(client: GatewayClient, parts_etag: str, number: 
     head = await client.head("/data/parts", f"partNumber={number}")
     assert (head.status, head.headers["content-length"]) == (206, str(stop - start))
     assert head.headers["x-amz-mp-parts-count"] == "3"
+
+
+@pytest.mark.parametrize("key", ["parts", "link"])
+async def test_only_the_parts_that_are_read_are_looked_up(
+    client: GatewayClient, objects: MemoryObjects, parts_etag: str, key: str
+) -> None:
+    await client.put("/data/link", b"", headers={f"x-amz-meta-{LINK}": "parts"})
+    assert (await client.head(f"/data/{key}")).headers["content-length"] == "60"
+    assert objects.parts_looked_up == 0
+    assert (await client.get(f"/data/{key}", headers={"Range": "bytes=25-29"})).body == BODY[25:30]
+    assert (await client.get(f"/data/{key}", "partNumber=3")).body == BODY[50:60]
+    upload = (await client.post("/data/copy", "uploads")).xml.findtext("UploadId")
+    source = {"x-amz-copy-source": f"data/{key}", "x-amz-copy-source-range": "bytes=21-40"}
+    copied = await client.put("/data/copy", b"", query=f"partNumber=1&uploadId={upload}", headers=source)
+    assert copied.xml.findtext("ETag") == f'"{hashlib.md5(BODY[21:41]).hexdigest()}"'
+    assert objects.parts_looked_up == 3
 
 
 async def test_the_whole_of_a_multipart_object(client: GatewayClient, parts_etag: str) -> None:
