@@ -50,6 +50,15 @@ def test_a_put_whose_answer_was_lost_happens_once(photos: Bucket, store: FakeSto
     assert keys[5:] == ["mine", ""]
 
 
+def test_a_refusal_that_comes_while_the_body_is_sent_keeps_its_reason(photos: Bucket, store: FakeStore) -> None:
+    """Many times: it takes a write that fails just after the status has come."""
+    for _ in range(300):
+        store.fail("PutObject", FULL)
+        with pytest.raises(LimitExceeded) as refused:
+            photos.put("a", LARGE)
+        assert (refused.value.reason, refused.value.request_id) == ("StorageFull", "OF-THE-NODE")
+
+
 def test_a_stream_is_kept_until_it_was_stored(photos: Bucket, store: FakeStore) -> None:
     """A longer one is not, and comes in parts."""
     store.fail("PutObject", Failure(unheard=True))

@@ -21,6 +21,7 @@ from anvil.client import protocol as pb
 from anvil.client.connection.access import Access
 from anvil.client.connection.bearer import Bearer, Metadata
 from anvil.client.connection.channels import Channels
+from anvil.client.connection.first_status import FirstStatus
 from anvil.client.connection.methods import GET_ACCESS_TOKEN, Method
 from anvil.client.errors import AnvilError, TimedOut, error_of_status
 
@@ -139,12 +140,14 @@ class Upload(_Stream, Generic[Q, R]):
     def __init__(self, transport: Transport, method: Method[Q, R], apart: bool) -> None:
         super().__init__(transport, transport.timeout, apart)
         self._method = method
+        self._first_status = FirstStatus()
 
     async def write(self, message: Q) -> bool:
         """False once the server has answered: it may do so before the end, and `finish` has the answer."""
         if self._call is None:
             self._metadata = await self._transport.metadata()
             self._begin("stream_unary", self._method)
+            self._call.add_done_callback(self._first_status.keep)
         try:
             async with asyncio.timeout(self._timeout):
                 await self._call.write(message)
@@ -168,6 +171,8 @@ class Upload(_Stream, Generic[Q, R]):
                     return response
             except TimeoutError:
                 raise self._stalled() from None
+            except grpc.aio.AioRpcError as error:
+                raise self._first_status.in_place_of(error) from None
 
 
 class Download(_Stream, Generic[Q, R]):
