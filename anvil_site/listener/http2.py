@@ -311,8 +311,9 @@ class Http2Protocol(asyncio.Protocol):
         elif isinstance(event, TrailersReceived):
             self._trailers(event)
         elif isinstance(event, StreamReset):
-            self._floods.reset(self._received_at, "cancelled streams")
             stream = self._streams.get(event.stream_id)
+            if stream is None or not stream.reply_ended:  # else it is how gRPC's clients end an upload that was refused
+                self._floods.reset(self._received_at, "cancelled streams")
             if stream is not None:
                 stream.lost()
         elif isinstance(event, LateHeaders):

@@ -86,6 +86,16 @@ def test_bodies_that_come_late_are_no_flood() -> None:
         assert client.goaways[-1][1] == ENHANCE_YOUR_CALM
 
 
+def test_uploads_that_are_given_up_after_their_answer_are_no_flood() -> None:
+    with listening(limits=Limits(reset_burst=5, reset_per_second=0.001)) as server, RawHttp2(server.port) as client:
+        for _ in range(20):
+            refused = client.request("PUT", "/refuse", end=False)
+            assert client.reply(refused).status == 403
+            client.reset(refused)
+        assert client.reply(client.request("GET", "/bytes/1")).status == 200
+        assert not client.goaways
+
+
 def test_rapid_reset_ends_the_connection() -> None:
     limits = Limits(reset_burst=50, reset_per_second=1)
     with listening(limits=limits) as server, RawHttp2(server.port) as client:
