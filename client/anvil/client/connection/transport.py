@@ -120,12 +120,13 @@ class _Stream:
         self._metadata = Metadata()
         self._call: Any = None
 
-    def _begin(self, kind: str, method: Method[Any, Any], *request: Any) -> None:
+    def _begin(self, kind: str, method: Method[Any, Any], *request: Any) -> Any:
         channels = self._transport.channels()
         self._call = call = channels.begin(kind, method, *request, apart=self._apart, metadata=self._metadata)
         # One that nobody uses any more is cancelled, and in its own loop: gRPC's objects belong there.
         forgotten = weakref.finalize(self, _cancel_in, asyncio.get_running_loop(), call)
         forgotten.atexit = False
+        return call
 
     async def cancel(self) -> None:
         if self._call is not None:
@@ -146,8 +147,7 @@ class Upload(_Stream, Generic[Q, R]):
         """False once the server has answered: it may do so before the end, and `finish` has the answer."""
         if self._call is None:
             self._metadata = await self._transport.metadata()
-            self._begin("stream_unary", self._method)
-            self._call.add_done_callback(self._first_status.keep)
+            self._begin("stream_unary", self._method).add_done_callback(self._first_status.keep)
         try:
             async with asyncio.timeout(self._timeout):
                 await self._call.write(message)
