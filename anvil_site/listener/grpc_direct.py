@@ -34,6 +34,7 @@ _HEAD: Final = literals(HEAD)
 _SUCCEEDED: Final = literals(grpc_wire.status_trailers(0, ""))
 _REQUEST_ID: Final = REQUEST_ID.decode()
 _ACCEPTED_ENCODING: Final = (b"grpc-accept-encoding", b"identity")
+_OF_PROXIES: Final = (b"x-forwarded-for", b"x-forwarded-proto", b"forwarded", b"via")
 _METHOD: Final = "gRPC method"
 
 
@@ -167,6 +168,7 @@ class Method(NamedTuple):
     """Whether it answers with one."""
     in_pieces: bool
     """Whether it takes long messages as the pieces that they came in."""
+    proxied: bool
     timeout_seconds: float | None
     metadata: tuple[tuple[str, str | bytes], ...]
 
@@ -186,6 +188,7 @@ def method_of(stream: Stream, handler: Any) -> Method:
         many=handler.request_streaming,
         streams=handler.response_streaming,
         in_pieces=takes_pieces(handler.request_deserializer),
+        proxied=any(name in _OF_PROXIES for name, _ in head.headers),
         timeout_seconds=grpc_wire.find_timeout(head.headers),
         metadata=metadata,
     )
@@ -273,6 +276,8 @@ class DirectCall:
             self._messages.close()
         code, trailing = context.code(), grpc_wire.encode_metadata(context.trailing)
         if self._last is not None and code in (None, grpc.StatusCode.OK):
+            if not self._method.proxied:
+                stream.served()
             if not context.details() and stream.answer(_HEAD, *self._last, _SUCCEEDED + literals(trailing)):
                 return
             if not stream.reply_begun:

@@ -173,6 +173,15 @@ class ServerConnection:
     def advertise_streams(self, count: int) -> None:
         self._advertise({MAX_CONCURRENT_STREAMS: count})
 
+    def advertise_window(self, window_bytes: int) -> None:
+        """Streams begin with so much from now on, if that is more. The peer adds the difference to those that are open
+        (RFC 9113, 6.9.2)."""
+        if (more := window_bytes - self._first_window) > 0:
+            self._first_window = window_bytes
+            for stream in self.streams.values():
+                stream.window.grow(more)
+            self._advertise({INITIAL_WINDOW_SIZE: window_bytes})
+
     @property
     def has_output(self) -> bool:
         return bool(self._output)

@@ -101,6 +101,7 @@ class Http2Protocol(asyncio.Protocol):
         self._busiest = 0
         """The most streams that were open at a time since the last look."""
         self._lasting_streams = 0
+        self._only_calls = True
         self._draining = False
         self._final_goaway_sent = False
         self._peer_leaves = False
@@ -160,6 +161,13 @@ class Http2Protocol(asyncio.Protocol):
         self._lasting_streams += 1
         if self.limit_settled and self.limits.settled_streams + self._lasting_streams <= self.limits.max_streams:
             self._advertise_limit()
+
+    def expect_uploads(self) -> None:
+        """Saves each a round trip for its window. Only among gRPC's calls, whose bodies are asked for at once anyway:
+        other requests may wait for their turn, and must hold little meanwhile."""
+        if self._only_calls:
+            self.connection.advertise_window(self.limits.stream_window_bytes)
+            self.outlet.touch()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._broken = True
@@ -375,6 +383,7 @@ class Http2Protocol(asyncio.Protocol):
             if self._handler is not None and self._handler.wants(stream):
                 await self._handler.handle(stream)
             else:
+                self._only_calls = False
                 scope = request_scope(
                     stream, self._client, self._server, self._app_state.copy(), self._config.root_path
                 )

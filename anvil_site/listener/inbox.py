@@ -88,6 +88,9 @@ class StreamWindow:
     def widen(self, most_bytes: int) -> int:
         """By how many bytes to update the window so that it has `most_bytes` from now on, or 0. Never narrows it."""
         increment = max(0, most_bytes - self._most_bytes)
-        self._most_bytes += increment
-        self.left_bytes += increment
+        self.grow(increment)
         return increment
+
+    def grow(self, count: int) -> None:
+        self._most_bytes += count
+        self.left_bytes += count

@@ -47,7 +47,7 @@ class Limits:
     unasked_bytes: int = 68 * KIB
     """The same while the application has not asked for any, on either protocol: a request that waits for its turn
     holds no more than this (on HTTP/1.1, and one read of the socket). A body of 64 KiB and what describes it come at
-    once."""
+    once. A gRPC client that has sent a larger one with success gets `stream_window_bytes` from then on."""
     linger_bytes: int = 2 * MIB
     """After an answer that came before the whole body: so much of the rest is read and dropped, so that the client
     gets to see the answer instead of a reset."""

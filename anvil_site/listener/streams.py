@@ -108,6 +108,11 @@ class Stream:
         """Says that the stream stays open for as long as its client likes."""
         self._owner.allow_another()
 
+    def served(self) -> None:
+        """Says that the request was accepted, and that its client has the connection to itself."""
+        if self._received_bytes > self._owner.limits.unasked_bytes:
+            self._owner.expect_uploads()
+
     def stop_request(self) -> None:
         """Tells the client that the rest of its body is not wanted (RFC 9113, 8.1)."""
         if not self.request_ended and not self.gone:

@@ -143,7 +143,8 @@ def _memory() -> Rows:
         ("segments read ahead", _size(ReadSettings().max_bytes_in_flight), "no read-ahead"),
         (
             "received of a body and not yet read",
-            f"{_size(LISTENER.unasked_bytes)} before it is asked for, then {_size(LISTENER.request_buffer_bytes)}",
+            f"{_size(LISTENER.unasked_bytes)} before it is asked for, then {_size(LISTENER.request_buffer_bytes)};"
+            " always the latter for a gRPC client without a proxy, once a larger body of it was accepted",
             "the client is not read (backpressure)",
         ),
         (

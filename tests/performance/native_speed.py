@@ -46,7 +46,7 @@ from tests.performance.native_calls import Connections, Http1Connection, Http2Co
 from tests.support.node_process import ROOT, RunningNode, running_node
 
 MIB = 1 << 20
-SIZES = (1 << 10, 64 << 10, MIB, 16 * MIB)
+SIZES = (1 << 10, 64 << 10, 256 << 10, MIB, 16 * MIB)
 METHODS = ("PUT", "GET")
 CLIENTS = 8
 ROUND_REQUESTS = 128

@@ -245,6 +245,38 @@ def test_long_messages_and_the_last_one_fit_any_peer(server: Running, settings: 
             assert max(reply.frames) <= settings.get(MAX_FRAME_SIZE, 16_384)
 
 
+def upload(client: RawHttp2, method: str, size: int, *headers: tuple[str, str]) -> str:
+    call = client.request("POST", f"/{NAME}/{method}", [*GRPC_HEADERS, *headers], end=False)
+    client.upload(call, frame_message(bytes(size)))
+    status = client.reply(call).heads[-1]["grpc-status"]
+    client.ping()
+    return status
+
+
+def test_after_a_large_upload_the_next_ones_wait_for_no_window(server: Running) -> None:
+    with RawHttp2(server.port) as client:
+        earlier = client.request("POST", f"/{NAME}/Upload", GRPC_HEADERS, end=False)
+        assert upload(client, "Upload", 100_000) == "0"
+        later = client.request("POST", f"/{NAME}/Upload", GRPC_HEADERS, end=False)
+        client.ping()
+        assert (client.allowance(later) > MIB, later in client.window_updates) == (True, False)
+        for call in (later, earlier):
+            size = client.allowance(call) - len(frame_message(b""))
+            client.data(call, frame_message(bytes(size)), end=True)
+            assert client.reply(call).body == frame_message(b"%d" % size)
+
+
+@pytest.mark.parametrize("why", ["small", "refused", "proxied", "shared with other requests"])
+def test_bodies_that_nobody_asked_for_stay_small(server: Running, why: str) -> None:
+    with RawHttp2(server.port) as client:
+        if why == "shared with other requests":
+            assert client.reply(client.request("GET", "/bytes/1")).status == 200
+        headers = [("x-forwarded-for", "192.0.2.1")] if why == "proxied" else []
+        method, status = ("FailLate", "15") if why == "refused" else ("Upload", "0")
+        assert upload(client, method, 60_000 if why == "small" else 100_000, *headers) == status
+        assert client.settings[INITIAL_WINDOW_SIZE] == Limits().unasked_bytes
+
+
 def test_a_long_last_message_waits_in_its_servicer(server: Running, echo: EchoService) -> None:
     """That is where its memory is counted."""
     with RawHttp2(server.port, windows=False) as client:
