@@ -184,6 +184,8 @@ def commands(world: World) -> Any:
     """Which fields scripts find in what commands print, and of which types."""
     found = {}
     for name in COMMANDS:
+        if name == "cluster_status" and not world.clustered:  # 0.1.0 refuses it then
+            continue
         done = world.node.command(name, "--format", "json", check=False)
         assert done.stdout, f"{name} printed nothing but: {done.stderr}"
         found[name] = {"exit": done.returncode, "printed": _shape(json.loads(done.stdout))}

@@ -41,8 +41,9 @@ class Upgraded:
 @pytest.fixture(scope="module", params=STORES, ids="stores-{}".format)
 def upgraded(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Upgraded]:
     released = software_or_skip(from_version())
+    clustered = IS_WHOLE and request.param > 1
     with OpenIdIssuer() as open_id, webhook_receiver() as receiver:
-        world = World(tmp_path_factory.mktemp("upgrade"), request.param, open_id, receiver)
+        world = World(tmp_path_factory.mktemp("upgrade"), request.param, open_id, receiver, clustered=clustered)
         try:
             world.start(released)
             for stored in (stored_objects, stored_buckets, stored_identities):

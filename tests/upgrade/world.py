@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import json
+import secrets
 import urllib.request
 from collections.abc import Mapping
 from pathlib import Path
@@ -24,7 +25,11 @@ START_SECONDS = 240.0
 class World:
     """`start(software)`, then everything else; `stop()` and `start` again to upgrade."""
 
-    def __init__(self, directory: Path, stores: int, open_id: OpenIdIssuer, receiver: Receiver) -> None:
+    def __init__(
+        self, directory: Path, stores: int, open_id: OpenIdIssuer, receiver: Receiver, *, clustered: bool = False
+    ) -> None:
+        """`clustered`: the node is the only member of a cluster."""
+        self.clustered = clustered
         self.open_id = open_id
         self.receiver = receiver
         self.storage = [directory / f"d{number}" for number in range(1, stores + 1)]
@@ -39,6 +44,8 @@ class World:
             "S3_WEBSITE_DOMAINS": WEBSITES,
             "OIDC_PLAIN_HTTP_ISSUERS": open_id.url,
         }
+        if clustered:
+            self._options["CLUSTER_SECRET"] = secrets.token_hex(32)
         self.url = f"http://127.0.0.1:{api}"
         self.admin_url = f"http://127.0.0.1:{admin}"
         self._node: Node | None = None
