@@ -280,11 +280,12 @@ def _connect(command: str) -> None:
     )
     from anvil_site.databases.database_urls import READS_ONLY_VARIABLE  # noqa: PLC0415
     from anvil_site.databases.postgres import EmbeddedPostgresError, is_made  # noqa: PLC0415
-    from anvil_site.layout import Layout, StorageError  # noqa: PLC0415
+    from anvil_site.layout import StorageError  # noqa: PLC0415
+    from anvil_site.node.state.primary_store import find_layout  # noqa: PLC0415
 
     try:
         given = load_options(os.environ)
-        layout = Layout(given.storage_paths[0])
+        layout = find_layout(given.storage_paths)
         is_served, is_new = _is_served(layout), not is_made(layout.postgres)
         options = open_databases(given, may_make=command == MIGRATE)
     except BadOptions as error:

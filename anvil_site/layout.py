@@ -77,5 +77,9 @@ class Layout:
         return self.run / "node.json"
 
     @property
+    def database_status(self) -> Path:
+        return self.run / "database.json"
+
+    @property
     def metrics(self) -> Path:
         return self.run / "metrics"

@@ -327,6 +327,11 @@ BACKUP_LAST_SUCCESS = _gauge(
     "Time of the last successful scheduled backup; of several schedules, of the one that has waited longest.",
     mode="livemostrecent",
 )
+METADATA_SNAPSHOT_AGE = _gauge(
+    "anvil_metadata_snapshot_age_seconds",
+    "Age of the oldest change that no metadata snapshot holds; 0 while the newest snapshot is up to date.",
+    mode="livemostrecent",
+)
 LEASES_LOST = _counter("anvil_leases_lost_total", "Leases lost while work was in progress; the work stopped.")
 UPLOADS_ABANDONED = _counter("anvil_uploads_abandoned_total", "Abandoned multipart uploads that were aborted.")
 LIFECYCLE = _counter(

@@ -26,6 +26,7 @@ from anvil_site.databases.postgres import (
     socket_url,
 )
 from anvil_site.layout import Layout
+from anvil_site.node.state.primary_store import find_layout
 
 if TYPE_CHECKING:
     from control.deployment import Deployment
@@ -49,7 +50,7 @@ def open_databases(options: Options, *, may_make: bool = False) -> Options:
     if not options.embedded_database:
         os.environ.update(_urls_by_variable(options))
         return options
-    layout = Layout(options.storage_paths[0])
+    layout = find_layout(options.storage_paths)
     socket_dir = running_socket_dir(layout.postgres)
     if socket_dir is None:
         if not is_made(layout.postgres):
@@ -125,7 +126,7 @@ def _deployment(options: Options) -> Deployment:
     from dataplane.crypto.keys import KeyRing  # noqa: PLC0415
     from dataplane.metadata.buckets.bucket_states import RegionalBucketStates  # noqa: PLC0415
 
-    layout, tell_nodes = Layout(options.storage_paths[0]), None
+    layout, tell_nodes = find_layout(options.storage_paths), None
     if options.cluster_secret is not None:
         from anvil_site.node.cluster.invalidation_broadcast import teller  # noqa: PLC0415 - where there are others
 

@@ -8,15 +8,15 @@ from django.core.management.base import CommandError
 
 from anvil_site.configuration.option_rows import BadOptions
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.layout import Layout
 from anvil_site.node.processes.running_node import RunningNode, read_running_node
+from anvil_site.node.state.primary_store import find_layout
 from control.management.output import FAILED, USAGE
 
 
 def node_here() -> RunningNode:
     """Raises `CommandError` where none runs."""
     try:
-        layout = Layout(load_options(os.environ).storage_paths[0])
+        layout = find_layout(load_options(os.environ).storage_paths)
     except BadOptions as error:
         raise CommandError(str(error), returncode=USAGE) from error
     try:

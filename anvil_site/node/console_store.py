@@ -11,8 +11,8 @@ from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any
 
 from anvil_site.configuration.options import Options
-from anvil_site.layout import Layout
 from anvil_site.node.processes.running_node import RunningNode
+from anvil_site.node.state.primary_store import find_layout
 from control.objects.port import StoreAccess, StoreReply, StoreRequest, StoreSilent
 
 TIMEOUT_SECONDS = 60.0
@@ -37,7 +37,7 @@ def store_access(gateway: Gateway, node: RunningNode, options: Options) -> Store
             raise StoreSilent(f"The store did not answer within {TIMEOUT_SECONDS:.0f} seconds.") from None
 
     port = int(node.api_address.rpartition(":")[2])
-    credentials = Layout(options.storage_paths[0]).credentials.absolute()
+    credentials = find_layout(options.storage_paths).credentials.absolute()
     return StoreAccess(node.region, options.public_api or "", port, send, credentials)
 
 

@@ -14,6 +14,7 @@ from anvil_site.node.cluster.peers import KnowPeers, region_transport
 from anvil_site.node.drives.database_room import kept_bytes, room_for_rows
 from anvil_site.node.drives.store_watch import StoreWatch
 from anvil_site.node.processes.running_node import RunningNode
+from anvil_site.node.state.primary_store import find_layout
 from dataplane.contracts import BlobRecord, Peer, RepairReason, StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
@@ -109,13 +110,13 @@ async def open_engine(
 
 def _beside_database(options: Options, node: RunningNode) -> int | None:
     """The number of the store in whose directory the embedded database lies; None where there is none."""
-    root = str(options.storage_paths[0])
+    root = str(find_layout(options.storage_paths).root)
     return next((store.number for store in node.stores if node.embedded_database and store.path == root), None)
 
 
 def _directories(options: Options, node: RunningNode) -> list[tuple[StoreRecord, StoreDirectory]]:
     """Each store with its files. Those that share the drive of the embedded database leave it room."""
-    root = options.storage_paths[0]
+    root = find_layout(options.storage_paths).root
     reserve = {root.stat().st_dev: kept_bytes(root)} if node.embedded_database else {}
     native = options.native_reads
     return [

@@ -23,6 +23,7 @@ from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.cluster.membership_feed import feed_path, look
 from anvil_site.node.cluster.peers import region_transport
 from anvil_site.node.processes.running_node import read_running_node
+from anvil_site.node.state.primary_store import find_layout
 from control.services.topology import nodes
 from control.services.topology import stores as stores_service
 from dataplane.contracts import StoreRecord
@@ -72,7 +73,7 @@ async def open_inspection(options: Options, stores: Sequence[StoreRecord]) -> As
 async def _region(options: Options, own: LocalTransport) -> RegionTransport | None:
     """None where the node here runs alone, or not at all: who lives is known to it only."""
     try:
-        node = read_running_node(Layout(options.storage_paths[0]))
+        node = read_running_node(find_layout(options.storage_paths))
         if not node.cluster_addresses:
             return None
         view = await asyncio.to_thread(look, feed_path(node.socket_dir), LOOK_SECONDS)
@@ -94,7 +95,7 @@ def local_stores(options: Options) -> list[StoreRecord]:
     Raises `NotReadableError`.
     """
     numbers = {store.id: store for store in nodes.stores_of(options.region)}
-    known = _known_stores(Layout(options.storage_paths[0]))
+    known = _known_stores(find_layout(options.storage_paths))
     found = []
     for path in options.storage_paths:
         _require_readable(path)

@@ -29,7 +29,6 @@ from anvil_site.databases.database_access import install_deployment
 from anvil_site.databases.database_snapshot import DatabaseSnapshot
 from anvil_site.databases.db_router import REGIONAL_ALIAS
 from anvil_site.databases.written_log import WrittenLog
-from anvil_site.layout import Layout
 from anvil_site.node.access_logs import delivery_job
 from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.document_words import document_words
@@ -48,6 +47,7 @@ from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.relation_writers import relation_writers_job
 from anvil_site.node.remote_copies import RemoteCopies
 from anvil_site.node.replication import replication
+from anvil_site.node.state.primary_store import find_layout
 from anvil_site.node.statistics import StatisticsJob
 from anvil_site.node.tenant_vectors import tenant_vectors_job
 from anvil_site.node.usage_report import UsageReport
@@ -135,7 +135,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         ]
         settle_garbage()
         say_ready(arguments.ready_fd)
-        log = WrittenLog(Layout(options.storage_paths[0]).postgres) if node.embedded_database else None
+        log = WrittenLog(find_layout(options.storage_paths).postgres) if node.embedded_database else None
         await _work(TaskRows(pool, holder), tasks, periodic, DatabaseSnapshot(pool, log).look, stop)
 
 
@@ -158,7 +158,7 @@ def _of_events(
 
 def _for_operators(options: Options, node: RunningNode, pool: MetadataPool, keeper: LeaseKeeper) -> list[PeriodicJob]:
     """What they see of the region, what they changed and what they scheduled."""
-    layout = Layout(options.storage_paths[0])
+    layout = find_layout(options.storage_paths)
     return [
         PeriodicJob("outbox", work_off_outbox, OUTBOX_EVERY_SECONDS, REST_SECONDS),
         ScheduledBackups(options, node.node_id).periodic_job(),

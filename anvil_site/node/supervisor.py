@@ -36,7 +36,7 @@ from anvil_site.databases.postgres import (
     EmbeddedPostgresError,
     create_databases,
 )
-from anvil_site.layout import Layout, StorageError
+from anvil_site.layout import StorageError
 from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
 from anvil_site.node.drives.database_room import largest_log
 from anvil_site.node.drives.stores import StorageLock, load_identity, prepare_stores, refuse_misplaced
@@ -47,6 +47,7 @@ from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.start import provisioning
 from anvil_site.node.start.banner import banner
 from anvil_site.node.start.durable_files import make_private_directory
+from anvil_site.node.state.primary_store import find_layout
 from control.services.origin import Origin
 from dataplane import failpoints
 from dataplane.crypto.keys import KeyRing
@@ -85,7 +86,7 @@ class Supervisor:
 
     def __init__(self, options: Options) -> None:
         self._options = options
-        self._layout = Layout(options.storage_paths[0])
+        self._layout = find_layout(options.storage_paths)
         self._postgres: EmbeddedPostgres | None = None
         self._lock: StorageLock | None = None
         self._listening: list[Listening] = []

@@ -29,7 +29,6 @@ from anvil_site.databases.database_urls import to_writable
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.databases.migration_state import expected_migrations
 from anvil_site.health import HealthApplication, Readiness, database_check, members_check, storage_check
-from anvil_site.layout import Layout
 from anvil_site.listener.grpc_server import GrpcServer, start_grpc
 from anvil_site.listener.limits import Limits, limits_for
 from anvil_site.listener.protocol import mux_protocol
@@ -47,6 +46,7 @@ from anvil_site.node.processes.http_servers import HttpServers
 from anvil_site.node.processes.load_table import LoadTable
 from anvil_site.node.processes.process_setup import open_files_limit, say_ready, settle_garbage
 from anvil_site.node.processes.running_node import RunningNode
+from anvil_site.node.state.primary_store import find_layout
 from anvil_site.node.statistics import TrafficWriter
 from anvil_site.node.watches import open_watches
 from anvil_site.telemetry import Exposition
@@ -386,7 +386,7 @@ def _exposition(options: Options, node: RunningNode, membership: Membership) -> 
     return Exposition(
         region=options.region,
         supervisor_pid=node.pid,
-        directory=Layout(options.storage_paths[0]).metrics,
+        directory=find_layout(options.storage_paths).metrics,
         members=lambda: membership.states,
     )
 

@@ -29,7 +29,7 @@ class Command(AnvilCommand):
     def handle(self, *_: Any, **flags: Any) -> None:
         from anvil_site import logs
         from anvil_site.databases.postgres import is_made
-        from anvil_site.layout import Layout
+        from anvil_site.node.state.primary_store import find_layout
         from anvil_site.node.supervisor import Supervisor
 
         environ = environment_with_flags(os.environ, flags)
@@ -41,7 +41,7 @@ class Command(AnvilCommand):
         # From here on this process is the node: what it and its children are given is what the flags said.
         os.environ.clear()
         os.environ.update(environ)
-        layout = Layout(options.storage_paths[0])
+        layout = find_layout(options.storage_paths)
         logs.configure(
             options.log_level,
             process="supervisor",

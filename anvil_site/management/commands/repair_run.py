@@ -12,10 +12,10 @@ from django.core.management.base import CommandError
 
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
-from anvil_site.layout import Layout
 from anvil_site.management import verification
 from anvil_site.node.inspection import stores_away
 from anvil_site.node.processes.running_node import read_running_node
+from anvil_site.node.state.primary_store import find_layout
 from control.management.arguments import add_limit
 from control.management.output import FAILED, ControlCommand
 from control.services.repair import healing_pause, repair, repair_wait
@@ -113,7 +113,7 @@ class Command(ControlCommand):
 
 def _require_node(options: Options) -> None:
     """Raises `CommandError` where nobody is there to do the work."""
-    layout = Layout(options.storage_paths[0])
+    layout = find_layout(options.storage_paths)
     try:
         os.kill(read_running_node(layout).pid, 0)
     except PermissionError:

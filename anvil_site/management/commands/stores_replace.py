@@ -10,7 +10,8 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.layout import Layout, StorageError
+from anvil_site.layout import StorageError
+from anvil_site.node.state.primary_store import find_layout
 from control.management.output import FAILED, USAGE, ControlCommand
 
 
@@ -31,7 +32,7 @@ class Command(ControlCommand):
         from control.models import Store
         from control.services.topology import stores
 
-        layout = Layout(load_options(os.environ).storage_paths[0])
+        layout = find_layout(load_options(os.environ).storage_paths)
         path = options["path"].absolute()
         try:
             store_id = store_id_at(path, layout)

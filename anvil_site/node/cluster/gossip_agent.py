@@ -29,6 +29,7 @@ from anvil_site.node.cluster.registered_nodes import LOOK_EVERY_SECONDS, Registe
 from anvil_site.node.drives.stores import load_identity
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.start.durable_files import write_private
+from anvil_site.node.state.primary_store import find_layout
 from dataplane import metrics
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.transport.base import known_spaces
@@ -72,7 +73,7 @@ async def open_cluster(
 
     The agent runs until `stop`, and then says goodbye at once: peers must not wait for this node while it drains.
     """
-    layout = Layout(options.storage_paths[0])
+    layout = find_layout(options.storage_paths)
     feed, remembered = MembershipFeed(), RememberedMembers(layout)
 
     def show(view: View) -> None:

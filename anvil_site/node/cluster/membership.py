@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 
 from anvil_site.configuration.options import Options
-from anvil_site.layout import Layout
+from anvil_site.node.state.primary_store import find_layout
 from dataplane.contracts import Peer
 from gossip.addresses import known_addresses
 from gossip.view import SeenMember, View
@@ -27,7 +27,7 @@ def must_wait(options: Options) -> str:
     is_told = options.bootstrap_addrs or options.cluster_dns_name or options.cluster_kubernetes_selector
     if options.cluster_secret is None or not is_told or options.init_cluster:
         return ""
-    if Layout(options.storage_paths[0]).known_members.exists():
+    if find_layout(options.storage_paths).known_members.exists():
         return ""
     return "the node has not reached its cluster yet"
 

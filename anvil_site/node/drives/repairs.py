@@ -8,12 +8,12 @@ from dataclasses import dataclass
 
 from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
-from anvil_site.layout import Layout
 from anvil_site.node.drives.drive_watch import DriveWatch
 from anvil_site.node.drives.repair_pause import HealingSwitch
 from anvil_site.node.drives.store_watch import StoreSightings
 from anvil_site.node.engine import Engine
 from anvil_site.node.processes.running_node import RunningNode
+from anvil_site.node.state.primary_store import find_layout
 from control.services.origin import Origin
 from control.services.repair import repair
 from control.services.topology import erasure_profiles, stores
@@ -87,7 +87,9 @@ async def open_repairs(
         passes=PassKeeper(leases, keeper, settle=reports.flush),
     )
     rebalance = _rebalance(options, engine, throttle, PassKeeper(leases, keeper))
-    drives = DriveWatch(node.stores, swept, Layout(options.storage_paths[0]), on_replaced=on_replaced, on_back=_hasten)
+    drives = DriveWatch(
+        node.stores, swept, find_layout(options.storage_paths), on_replaced=on_replaced, on_back=_hasten
+    )
     sightings = StoreSightings(options.region, engine.own_stores, grace_seconds=options.repair_grace_seconds)
     blobs = RepairBlob(
         rows, engine.transport, watch.conditions, throttle, bytes_per_second=options.repair_bytes_per_second

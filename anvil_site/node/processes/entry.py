@@ -13,8 +13,8 @@ import sys
 from contextlib import nullcontext
 
 from anvil_site.databases.database_urls import POOL_VARIABLE
-from anvil_site.layout import Layout
 from anvil_site.node.processes.process_setup import parse_arguments, prepare_process, step_back
+from anvil_site.node.state.primary_store import find_layout
 
 DJANGO_POOL_SIZE = 10
 """Connections of Django to each database: the directory's threads and a few for the console."""
@@ -37,7 +37,7 @@ def main() -> None:
     from dataplane import failpoints  # noqa: PLC0415
 
     options = load_options(os.environ)
-    layout = Layout(options.storage_paths[0])
+    layout = find_layout(options.storage_paths)
     logs.configure(
         options.log_level,
         process=arguments.name,

@@ -1,0 +1,1 @@
+"""Synchronous mirrors of the embedded PostgreSQL on other stores, and recovery from them."""

@@ -1,0 +1,59 @@
+"""The state of the embedded database and its mirrors, which the supervisor publishes in `run/database.json`."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+from typing import Literal
+
+from anvil_site.layout import Layout
+
+MirrorState = Literal["current", "building", "behind"]
+"""`current`: it holds every acknowledged write. `building`: its first base backup is not complete. `behind`: it
+stopped receiving, and commits do not wait for it."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class MirrorStatus:
+    path: str
+    """The storage path that holds the mirror."""
+    state: MirrorState
+    size_bytes: int
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class DatabaseStatus:
+    path: str
+    """The storage path that holds the database."""
+    wanted_mirrors: int
+    """Zero on a single store and when mirrors are switched off."""
+    mirrors: tuple[MirrorStatus, ...] = ()
+    problems: tuple[str, ...] = ()
+    """Complete sentences for the operator, each with the path and what to do. Empty when all is well."""
+    notices: tuple[str, ...] = ()
+    """Sentences about things that need a decision but reduce no redundancy, such as a database that was set aside."""
+
+    @property
+    def current_mirrors(self) -> int:
+        return sum(mirror.state == "current" for mirror in self.mirrors)
+
+    def write(self, layout: Layout) -> None:
+        """Replace the published status. It is not synced, because it only describes the running node."""
+        temporary = layout.database_status.with_suffix(".new")
+        temporary.write_text(json.dumps(dataclasses.asdict(self), indent=1))
+        temporary.replace(layout.database_status)
+
+
+def read_database_status(layout: Layout) -> DatabaseStatus | None:
+    """Return the published status, or None unless a node with an embedded database runs on `layout`."""
+    try:
+        document = json.loads(layout.database_status.read_bytes())
+    except (OSError, ValueError):
+        return None
+    return DatabaseStatus(
+        path=document["path"],
+        wanted_mirrors=document["wanted_mirrors"],
+        mirrors=tuple(MirrorStatus(**mirror) for mirror in document["mirrors"]),
+        problems=tuple(document["problems"]),
+        notices=tuple(document["notices"]),
+    )
