@@ -118,19 +118,33 @@ system-packages:
 	@.ci/system-packages
 
 # Two at a time: half of the time goes by in waiting for nodes that start, die and heal. A file's tests stay together, and
-# the files in their order: it ends with the small ones of tests/unit, so that neither of the two has long to wait.
+# the files in their order: both suites end with short files, so that neither process waits long for the other.
 IN_PARALLEL := -n 2 --dist loadfile --no-loadscope-reorder
 
+# tests/conftest.py marks every test outside these directories as slow. Naming them saves importing the other tiers.
+QUICK_TIERS := tests/conformance tests/property tests/tidy tests/unit
+SLOW_TEST_TOOLS := $(INTEROP_STAMP) $(NPM_STAMP) system-packages
+SLOW_PATHS_IN_ARGS := $(filter-out $(addsuffix %,$(QUICK_TIERS)),$(filter tests tests/%,$(ARGS:./%=%)))
+
 .PHONY: test
-test: $(DEV_STAMP) $(INTEROP_STAMP) $(NPM_STAMP) system-packages ## Every test that CI runs
+test: $(DEV_STAMP) $(if $(SLOW_PATHS_IN_ARGS),$(SLOW_TEST_TOOLS)) ## Run the quick tests, or any that you name: ARGS="tests/unit -k router"
 ifdef ARGS
 	$(BIN)/pytest $(ARGS)
 else
-	$(BIN)/pytest $(IN_PARALLEL) --durations=40 --durations-min=5 || { test $$? -eq 1 && $(BIN)/python -m tests.second_try; }
+	$(BIN)/pytest $(IN_PARALLEL) -m "not slow" --durations=20 --durations-min=2 $(QUICK_TIERS)
+endif
+
+.PHONY: test-slow
+test-slow: $(DEV_STAMP) $(SLOW_TEST_TOOLS) ## Run all other tests, after installing the clients and programs that they need
+ifdef ARGS
+	$(BIN)/pytest -m slow $(ARGS)
+else
+	$(BIN)/pytest $(IN_PARALLEL) -m slow --durations=40 --durations-min=5 \
+		|| { test $$? -eq 1 && $(BIN)/python -m tests.second_try; }
 endif
 
 .PHONY: interop
-interop: $(DEV_STAMP) $(INTEROP_STAMP) $(NPM_STAMP) system-packages ## Move 1 GiB and 2,000 files with each S3 client
+interop: $(DEV_STAMP) $(SLOW_TEST_TOOLS) ## Move 1 GiB and 2,000 files with each S3 client
 	INTEROP_SIZE=large $(BIN)/pytest -q tests/interop $(ARGS)
 
 # Atheris needs nothing of ours and nothing of ours needs it: a directory of its own, only on the path of `make fuzz`.
@@ -166,7 +180,7 @@ profile: $(SERVE_STAMP) ## Show where the CPU time of a request goes: ARGS="--op
 	@$(BIN)/python -m tests.performance.profile $(ARGS)
 
 .PHONY: request-cost
-request-cost: $(DEV_STAMP) ## Count calls and SQL statements of requests; ARGS=--update records them for make test
+request-cost: $(DEV_STAMP) ## Count calls and SQL statements of requests; ARGS=--update records them for make test-slow
 	@$(BIN)/python -m tests.performance.request_cost $(ARGS)
 
 .PHONY: backup-cost

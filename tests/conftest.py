@@ -1,15 +1,23 @@
-"""Fixtures every tier shares: a real PostgreSQL, fresh databases, Django connected to a pair of its own."""
+"""Fixtures every tier shares: a real PostgreSQL, fresh databases, Django connected to a pair of its own.
+
+This module also marks every test outside the quick tiers as `slow`.
+"""
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from pytest_django import DjangoDbBlocker
 
 from tests.support.node_process import compile_once
 from tests.support.postgres import Cluster, Databases, django_connected_to, test_cluster
+
+QUICK_TIERS = ("conformance", "property", "tidy", "unit")
+"""The directories that `make test` runs. The Makefile lists them too, and a tidy test compares the two lists."""
+_QUICK_DIRECTORIES = tuple(Path(__file__).parent / tier for tier in QUICK_TIERS)
 
 compile_once(os.environ)
 _kill = os.kill
@@ -23,8 +31,14 @@ def _kill_one(pid: int, sign: int) -> None:
 os.kill = _kill_one
 
 
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Marks a test outside the quick tiers as slow, before `-m` selects by marker."""
+    if not any(item.path.is_relative_to(directory) for directory in _QUICK_DIRECTORIES):
+        item.add_marker(pytest.mark.slow)
+
+
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """The files of a whole run go to two processes in this order: it must end with small ones, those of tests/unit."""
+    """Starts the long upgrade tests first: two processes take the files in order, and the last ones must be short."""
     items.sort(key=lambda item: "upgrade" not in item.path.parts)
 
 

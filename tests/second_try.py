@@ -1,4 +1,4 @@
-"""Runs the few tests that failed in a whole run once more, one at a time: `make test` fails if one of them fails again.
+"""Reruns the few tests that failed in `make test-slow`, one at a time. The target fails if one of them fails again.
 
 Two files run at a time, with nodes that are paused, killed and started: on a busy machine a deadline can pass without
 any fault. More than a few failures are one, and get no second try.

@@ -68,7 +68,7 @@ axe.run({resultTypes: ['violations']}).then(
 
 def broken_rules(browser: WebDriver) -> list[str]:
     """Of accessibility, on the page that is open."""
-    assert AXE.exists(), f"{AXE} is missing: run `make test`, which installs it"
+    assert AXE.exists(), f"{AXE} is missing: run `make test-slow`, which installs it"
     browser.execute_script(AXE.read_text())
     found: list[str] = browser.execute_async_script(BROKEN_RULES)
     return found

@@ -62,6 +62,7 @@ def test_access_and_ownership(s3: Any) -> None:
     assert refused == (400, "InvalidBucketAclWithObjectOwnership")
 
 
+@pytest.mark.slow
 def test_who_may_not_create(s3_node: S3Node) -> None:
     assert refusal(s3_node.nobody.s3().create_bucket, Bucket=fresh()) == (403, "AccessDenied")
     reader = s3_node.add_app("other", ("object:read", "*"))

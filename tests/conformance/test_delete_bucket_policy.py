@@ -2,10 +2,13 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.support.bucket_policies import hold_policy, statement
 from tests.support.s3_node import S3Node, refusal
 
 
+@pytest.mark.slow
 def test_a_policy_that_denies_everything_is_taken_away(s3_node: S3Node, s3: Any, bucket: str) -> None:
     reader = s3_node.add_app("default", ("bucket:*", "*")).s3()
     hold_policy(

@@ -67,6 +67,7 @@ def test_a_changed_byte_is_named(s3_node: S3Node, bucket: str, tmp_path: Path) -
     assert laptop.run("verify", "notes.db").returncode == 0
 
 
+@pytest.mark.slow
 def test_the_page_on_three_devices(s3_node: S3Node, bucket: str, tmp_path: Path) -> None:
     """What docs/operate/personaldb.md tells people to type."""
     page = (ROOT / "docs" / "operate" / "personaldb.md").read_text()

@@ -15,6 +15,7 @@ def iam(s3_node: S3Node) -> Any:
     return s3_node.main.client("iam")
 
 
+@pytest.mark.slow
 def test_members_have_what_the_group_has(s3_node: S3Node, iam: Any) -> None:
     user, app = new_user(s3_node)
     group = iam.create_group(GroupName=name("group"), Path="/team/")["Group"]

@@ -17,6 +17,7 @@ def iam(s3_node: S3Node) -> Any:
     return s3_node.main.client("iam")
 
 
+@pytest.mark.slow
 def test_a_managed_policy_and_its_versions(s3_node: S3Node, iam: Any) -> None:
     user, app = new_user(s3_node)
     nothing, listing = document(allow("s3:CreateBucket")), document(allow("s3:ListAllMyBuckets"))

@@ -95,6 +95,7 @@ def test_nobody_is_told_anything(s3_node: S3Node) -> None:
         assert b"InvalidAction" in reply.body or b"MissingAuthenticationToken" in reply.body, operation
 
 
+@pytest.mark.slow
 def test_an_app_without_grants_is_refused(s3_node: S3Node, there: Names) -> None:
     app = s3_node.add_app("default")
     before = state(s3_node.main, there)
@@ -103,6 +104,7 @@ def test_an_app_without_grants_is_refused(s3_node: S3Node, there: Names) -> None
     assert state(s3_node.main, there) == before
 
 
+@pytest.mark.slow
 def test_another_tenant_acts_on_its_own_only(s3_node: S3Node, there: Names) -> None:
     """Its root may do everything there, also under the names of others."""
     stem = there["UserName"]

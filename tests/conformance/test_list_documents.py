@@ -22,6 +22,7 @@ def test_all_of_one_kind(s3: Any, bucket: str, word: str) -> None:
     assert reply["IsTruncated"] is False
 
 
+@pytest.mark.slow
 def test_pages_of_a_hundred(s3: Any, bucket: str) -> None:
     names = [f"m{number:03}" for number in range(101)]
     for name in names:

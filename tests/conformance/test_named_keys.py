@@ -77,6 +77,7 @@ def test_without_a_key_id_a_key_is_made_that_serves(s3_node: S3Node, bucket: str
     assert s3.get_object(Bucket=theirs, Key="0")["Body"].read() == b"x"
 
 
+@pytest.mark.slow
 def test_what_a_key_protects_goes_with_it(s3_node: S3Node, s3: Any, bucket: str) -> None:
     key = make_key(s3_node)
     asked = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": key["arn"]}

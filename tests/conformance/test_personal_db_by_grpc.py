@@ -108,6 +108,7 @@ def test_a_program_shares_a_file_with_the_command(
     assert reason_of(ended.value) == ("NOT_FOUND", "NoSuchKey")
 
 
+@pytest.mark.slow
 def test_permissions_are_those_of_an_object(s3_node: S3Node, channel: grpc.Channel, bucket: str) -> None:
     database = apsw.Connection(":memory:")
     database.execute(SCHEMA)

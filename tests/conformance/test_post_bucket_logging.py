@@ -89,6 +89,7 @@ def test_logs_of_buckets_that_are_deleted_are_delivered(
         assert {line["bucket"] for line in logged if line["operation"] == operation} == set(sources)
 
 
+@pytest.mark.slow
 def test_logs_are_listed_in_the_order_of_their_delivery(s3_node: S3Node, s3: Any, bucket: str, target: str) -> None:
     log_into(s3_node.main, bucket, target)
     delivered = [flush(s3_node.main, bucket) for _ in range(6)]
@@ -132,6 +133,7 @@ def test_it_is_refused(s3_node: S3Node, s3: Any, bucket: str, target: str) -> No
     )
 
 
+@pytest.mark.slow
 def test_who_is_not_let_in_delivers_nothing_of_others(
     s3_node: S3Node, s3: Any, new_bucket: Callable[..., str], target: str
 ) -> None:

@@ -46,6 +46,7 @@ def put(s3: Any, bucket: str, **configurations: Any) -> None:
     s3.put_bucket_notification_configuration(Bucket=bucket, NotificationConfiguration=configurations)
 
 
+@pytest.mark.slow
 def test_events_arrive_signed_and_in_order_though_the_receiver_fails_first(s3: Any, versioned: str, hook: Hook) -> None:
     receiver = hook.receiver
     put(s3, versioned, TopicConfigurations=[topic(hook.arn(), *EVERYTHING, prefix="in/", Id="all")])

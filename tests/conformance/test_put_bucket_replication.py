@@ -84,6 +84,7 @@ def test_a_failure_is_shown_and_tried_again(s3: Any, versioned: str, target: str
     wait_until(lambda: status(s3, versioned, "a") == "COMPLETED", "the object to be replicated")
 
 
+@pytest.mark.slow
 def test_existing_objects_and_changed_tags_follow(s3_node: S3Node, s3: Any, bucket: str, target: str) -> None:
     s3.put_object(Bucket=bucket, Key="a", Body=b"without an id")
     s3.put_object(Bucket=bucket, Key="b", Body=b"without an id")

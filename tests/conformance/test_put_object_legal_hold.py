@@ -2,6 +2,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.support.s3_node import S3Node, refusal
 
 
@@ -36,6 +38,7 @@ def test_held_from_the_start(s3: Any, locked: str) -> None:
     assert free == (404, "NoSuchObjectLockConfiguration"), "locks are not copied"
 
 
+@pytest.mark.slow
 def test_refusals(s3_node: S3Node, s3: Any, bucket: str, locked: str) -> None:
     for name in (bucket, locked):
         s3.put_object(Bucket=name, Key="k", Body=b"x")

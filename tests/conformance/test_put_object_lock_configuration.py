@@ -65,6 +65,7 @@ def test_refusals(s3: Any, locked: str, default: dict[str, Any], code: str) -> N
     assert refusal(s3.put_object_lock_configuration, Bucket=locked, **configuration(**default)) == (400, code)
 
 
+@pytest.mark.slow
 def test_who_may_configure(s3_node: S3Node, s3: Any, locked: str) -> None:
     writer = s3_node.add_app("default", ("object:*", f"{locked}/*"), ("bucket:read", locked))
     for app in (writer, s3_node.other):

@@ -35,6 +35,7 @@ def api_refusals(node: RunningNode, *paths: str) -> list[tuple[int, str]]:
     return found
 
 
+@pytest.mark.slow
 def test_governance_gives_way_to_the_bypass(s3_node: S3Node, s3: Any, locked: str) -> None:
     version = s3.put_object(Bucket=locked, Key="k", Body=b"x")["VersionId"]
     put = {"Bucket": locked, "Key": "k"}
@@ -53,6 +54,7 @@ def test_governance_gives_way_to_the_bypass(s3_node: S3Node, s3: Any, locked: st
     s3.delete_object(**put, VersionId=version)
 
 
+@pytest.mark.slow
 def test_compliance_survives_everybody(s3_node: S3Node, s3: Any, locked: str) -> None:
     """The first app of a node has every right; the node's own commands have more."""
     version = s3.put_object(Bucket=locked, Key="k", Body=b"kept")["VersionId"]

@@ -17,6 +17,7 @@ from tests.support.waiting import wait_until
 pytest.importorskip("apsw")
 
 
+@pytest.mark.slow
 def test_a_file_with_some_rows_follows_the_group(s3_node: S3Node, s3: Any, bucket: str, tmp_path: Path) -> None:
     laptop = Device(tmp_path / "laptop", s3_node.main)
     laptop.sql(SCHEMA)
@@ -44,6 +45,7 @@ def test_a_file_with_some_rows_follows_the_group(s3_node: S3Node, s3: Any, bucke
     assert rows() == [(2, "tea")]
 
 
+@pytest.mark.slow
 def test_a_file_follows_what_its_reader_may_read(s3_node: S3Node, s3: Any, bucket: str, tmp_path: Path) -> None:
     laptop = Device(tmp_path / "laptop", s3_node.main)
     laptop.sql(SCHEMA)

@@ -116,6 +116,7 @@ def test_objects_are_counted_too(s3: Any, full: str) -> None:
         s3.complete_multipart_upload(**upload, **named)
 
 
+@pytest.mark.slow
 def test_a_tenant_is_bound_over_all_its_buckets_and_slowed_where_it_asks_too_fast(s3_node: S3Node) -> None:
     """And nobody else with it."""
     s3_node.manage("tenants_create", "--name", "bounded", "--bucket-limit", "2")

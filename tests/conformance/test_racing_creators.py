@@ -57,6 +57,7 @@ def bodies_of(turn: int) -> list[bytes]:
     return [f"{turn} {number}".encode().ljust(size, b".") for number in range(CREATORS)]
 
 
+@pytest.mark.slow
 def test_one_of_twenty_puts_wins(s3: Any, race: Race, versioned: str) -> None:
     for turn in range(PUTS):
         bodies = bodies_of(turn)

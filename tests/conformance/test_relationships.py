@@ -7,6 +7,7 @@ import urllib.request
 from typing import Any, Final
 
 import grpc
+import pytest
 
 from dataplane.native.v1 import objects_pb2, objects_pb2_grpc
 from tests.support.s3_node import App, S3Node, refusal, signed_headers
@@ -36,6 +37,7 @@ def decided(app: App, user: str, permission: str, folder: str) -> Any:
         return json.load(reply)
 
 
+@pytest.mark.slow
 def test_who_leaves_the_group_has_lost_access_on_every_worker(s3_node: S3Node, s3: Any, bucket: str) -> None:
     ann = s3_node.add_app("default")
     name = next(row["app"] for row in s3_node.manage("credentials_list") if row["client_id"] == ann.access_key)

@@ -6,6 +6,8 @@ import json
 from dataclasses import replace
 from typing import Any
 
+import pytest
+
 from anvil.client import Client
 from tests.support.programs.embedding_server import KEY, TOPICS, embedding
 from tests.support.s3_node import App, S3Node
@@ -26,6 +28,7 @@ def found(app: App, bucket: str, **query: Any) -> list[str]:
     return [hit["key"] for hit in hits(app, bucket, near=near, **query)]
 
 
+@pytest.mark.slow
 def test_words_and_vectors(s3_node: S3Node, s3: Any, bucket: str) -> None:
     app = s3_node.main
     vectors = app.client("s3vectors")
@@ -73,6 +76,7 @@ def test_words_and_vectors(s3_node: S3Node, s3: Any, bucket: str) -> None:
     assert b"vectors of this index have 4" in reply.body
 
 
+@pytest.mark.slow
 def test_documents_are_found_by_meaning(s3_node: S3Node, s3: Any, bucket: str) -> None:
     """The store's own model makes vectors of documents and questions."""
     app = s3_node.main

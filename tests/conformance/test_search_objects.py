@@ -10,6 +10,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
+import pytest
+
 from tests.support.s3_node import App, S3Node, refusal
 from tests.support.text_search import make_index, wait_for_index
 
@@ -116,6 +118,7 @@ def test_a_token_is_for_its_caller_and_query(s3_node: S3Node, s3: Any, bucket: s
     assert mistake(app, bucket, json.dumps(other).encode())[:2] == (400, "InvalidArgument")
 
 
+@pytest.mark.slow
 def test_random_grants(s3_node: S3Node, s3: Any, bucket: str) -> None:
     """A hit is an object that GET gives, also with a policy that asks for tags; pages of one do not tell of others."""
     chance = random.Random(bucket)
@@ -151,6 +154,7 @@ def _reads(client: Any, bucket: str, key: str) -> bool:
     return True
 
 
+@pytest.mark.slow
 def test_who_may_list_a_folder_searches_there(s3_node: S3Node, s3: Any, bucket: str) -> None:
     for key in ("a/1", "b/1"):
         s3.put_object(Bucket=bucket, Key=key)
@@ -160,6 +164,7 @@ def test_who_may_list_a_folder_searches_there(s3_node: S3Node, s3: Any, bucket: 
         assert app.raw("POST", f"/{bucket}", query, body=b"{}").status == 403
 
 
+@pytest.mark.slow
 def test_results_in_the_order_of_a_field(s3_node: S3Node, s3: Any, bucket: str) -> None:
     """By what the values mean, in pages, after changes, and only of what the caller may read."""
     notes = {"a/1": "NULL", "a/2": 'c\\"', "b/1": "", "b/2": '{a,"b"}', "b/3": "e, f"}
@@ -180,6 +185,7 @@ def test_results_in_the_order_of_a_field(s3_node: S3Node, s3: Any, bucket: str) 
     assert "it orders by pages, modified, note" in mistake(app, bucket, b'{"order_by": "team"}')[2]
 
 
+@pytest.mark.slow
 def test_how_often_values_occur(s3_node: S3Node, s3: Any, bucket: str) -> None:
     """Among what the caller may read."""
     for number in range(6):
@@ -195,6 +201,7 @@ def test_how_often_values_occur(s3_node: S3Node, s3: Any, bucket: str) -> None:
     assert facets["values"] == {"team": {"red": 2, "blue": 1}, "content_type": {"text/plain": 3}}
 
 
+@pytest.mark.slow
 def test_relationships_open_what_they_open(s3_node: S3Node, s3: Any, bucket: str) -> None:
     for key in ("2025/secret", "2026/sea.jpg", "2027/x"):
         s3.put_object(Bucket=bucket, Key=key)
@@ -206,6 +213,7 @@ def test_relationships_open_what_they_open(s3_node: S3Node, s3: Any, bucket: str
     assert refusal(app.s3().get_object, Bucket=bucket, Key="2025/secret") == (403, "AccessDenied")
 
 
+@pytest.mark.slow
 def test_the_command(s3_node: S3Node, s3: Any, bucket: str) -> None:
     for number in range(3):
         s3.put_object(

@@ -7,6 +7,8 @@ import random
 from collections import Counter
 from typing import Any
 
+import pytest
+
 from tests.support.s3_node import S3Node
 from tests.support.text_search import hits, keys, make_index
 from tests.support.waiting import wait_until
@@ -14,6 +16,7 @@ from tests.support.waiting import wait_until
 WORDS = ("invoice", "late", "МОСКВА", "天気予報", "größe", "draft", "wind")
 
 
+@pytest.mark.slow
 def test_an_index_follows_its_bucket(s3_node: S3Node, s3: Any, versioned: str) -> None:
     app = s3_node.main
     s3.put_object(Bucket=versioned, Key="a/1.txt", Body="Москва, a late invoice".encode())
@@ -47,6 +50,7 @@ def test_a_question_finds_what_has_its_rare_words(s3_node: S3Node, s3: Any, buck
     assert hits(s3_node.main, bucket, "What do we refund?") == []
 
 
+@pytest.mark.slow
 def test_random_objects_and_grants(s3_node: S3Node, s3: Any, bucket: str) -> None:
     """A hit has all words and can be read; best first, whatever the size of the pages."""
     chance = random.Random(3)
@@ -70,6 +74,7 @@ def test_random_objects_and_grants(s3_node: S3Node, s3: Any, bucket: str) -> Non
         assert all(any(word in hit["snippet"] for word in wanted) for hit in once)
 
 
+@pytest.mark.slow
 def test_random_grants_and_relationships(s3_node: S3Node, s3: Any, bucket: str) -> None:
     """Hits, pages and counts are those of the objects that GET gives."""
     chance = random.Random(bucket)
@@ -94,6 +99,7 @@ def test_random_grants_and_relationships(s3_node: S3Node, s3: Any, bucket: str) 
     assert page["facets"]["values"]["x-amz-meta-team"] == Counter(teams[key] for key in readable)
 
 
+@pytest.mark.slow
 def test_who_may_read_a_folder_finds_what_is_in_it(s3_node: S3Node, s3: Any, bucket: str) -> None:
     """By grants, relationships and the ACL of an object; newer documents of others with the word do not count."""
     for key in ("team/a.txt", "shared/b.txt", "other/c.txt", "other/d.txt"):
@@ -108,6 +114,7 @@ def test_who_may_read_a_folder_finds_what_is_in_it(s3_node: S3Node, s3: Any, buc
     assert keys(app, bucket, "invoice") == {"team/a.txt", "shared/b.txt", "other/c.txt"}
 
 
+@pytest.mark.slow
 def test_a_search_waits_for_a_write(s3_node: S3Node, s3: Any, bucket: str) -> None:
     """By the number in its reply, which only buckets with an index have."""
     app = s3_node.main

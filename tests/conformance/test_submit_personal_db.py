@@ -16,6 +16,7 @@ from tests.support.waiting import wait_until
 pytest.importorskip("apsw")
 
 
+@pytest.mark.slow
 def test_who_may_only_read_sends_nothing(s3_node: S3Node, bucket: str, tmp_path: Path) -> None:
     laptop = Device(tmp_path / "laptop", s3_node.main)
     laptop.sql(SCHEMA)
@@ -59,6 +60,7 @@ def test_a_damaged_changeset_changes_nothing(s3_node: S3Node, bucket: str, tmp_p
     assert json.loads(app.raw("GET", place, "personaldb&after=1").body) == head
 
 
+@pytest.mark.slow
 def test_who_may_write_one_table_changes_only_that(s3_node: S3Node, bucket: str, tmp_path: Path) -> None:
     laptop = Device(tmp_path / "laptop", s3_node.main)
     laptop.sql(SCHEMA)
@@ -77,6 +79,7 @@ def test_who_may_write_one_table_changes_only_that(s3_node: S3Node, bucket: str,
     assert laptop.sql("SELECT * FROM wages") == []
 
 
+@pytest.mark.slow
 def test_who_may_write_some_rows_changes_only_those(s3_node: S3Node, bucket: str, tmp_path: Path) -> None:
     laptop = Device(tmp_path / "laptop", s3_node.main)
     laptop.sql("CREATE TABLE notes (owner TEXT, id INTEGER, text TEXT, PRIMARY KEY (owner, id))")

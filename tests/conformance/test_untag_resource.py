@@ -2,10 +2,13 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.support.requests.s3_control import about, control_client
 from tests.support.s3_node import S3Node, refusal
 
 
+@pytest.mark.slow
 def test_tags_are_taken_away(s3_node: S3Node, s3: Any, bucket: str) -> None:
     control = control_client(s3_node.main)
     tags = [{"Key": key, "Value": "1"} for key in ("a", "b c", "d")]

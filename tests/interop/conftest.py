@@ -38,7 +38,7 @@ def node(s3_node: S3Node) -> RunningNode:
 
 @pytest.fixture(scope="session")
 def clients(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Clients:
-    assert (VENV / "bin" / "python").exists(), f"{VENV} is missing: run `make test`, which makes it"
+    assert (VENV / "bin" / "python").exists(), f"{VENV} is missing: run `make test-slow`, which makes it"
     home = tmp_path_factory.mktemp("home")
     given = os.environ.get("INTEROP_CREDENTIALS")
     if given:
@@ -52,7 +52,7 @@ def node_modules() -> Path:
     """Where the clients are that npm carries."""
     if not shutil.which("node"):
         pytest.skip("Node.js is not installed")
-    assert NODE_MODULES.exists(), f"{NODE_MODULES} is missing: run `make test`, which makes it"
+    assert NODE_MODULES.exists(), f"{NODE_MODULES} is missing: run `make test-slow`, which makes it"
     return NODE_MODULES
 
 

@@ -3,7 +3,7 @@
     python -m tests.performance.client_speed --peers minio=/path/to/minio
 
 on a node that it starts, and on each peer. Compares CPU and wall time of the client processes; the least of the rounds
-counts, since other work on the machine only adds. The clients are those of the interop tests (`make test` installs
+counts, since other work on the machine only adds. The clients are those of the interop tests (`make test-slow` installs
 them). Asks no other host: every endpoint is on this machine.
 
 aws-cli needs two minutes for each store and round; `--rounds 1 --clients rclone` does without it.

@@ -93,6 +93,7 @@ def test_objects(listed: Listed, *, keys: set[str], prefix: str, delimiter: str,
     assert found == expected
 
 
+@pytest.mark.slow
 @SETTINGS
 @given(
     changes=st.lists(st.tuples(KEYS, st.booleans()), max_size=14),

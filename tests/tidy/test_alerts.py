@@ -64,6 +64,7 @@ def test_series_are_those_of_a_node() -> None:
         assert {label.split("=")[0] for label in match[2].split(",") if label} == known[match[1]], series
 
 
+@pytest.mark.slow  # It needs promtool, which `make test-slow` installs.
 def test_each_alert_can_fire(tmp_path: Path) -> None:
     assert {rule["alert"] for rule in rules()} == FIRING.keys()
     promtool = shutil.which("promtool")

@@ -83,6 +83,7 @@ def _overlap(one: dict[str, Any], two: dict[str, Any]) -> bool:
     return all(a[at] < b[at] + b[size] and b[at] < a[at] + a[size] for at, size in (("x", "w"), ("y", "h")))
 
 
+@pytest.mark.slow  # It needs promtool, which `make test-slow` installs.
 def test_expressions_parse(tmp_path: Path) -> None:
     promtool = shutil.which("promtool")
     if promtool is None:

@@ -24,7 +24,7 @@ def short_waits(path: Path) -> Iterator[str]:
 
 
 def test_nobody_waits_for_less_than_a_busy_machine_may_take() -> None:
-    """Proofs, which `make test` leaves out, may hold the product to its times."""
+    """Proofs, which `make test-slow` leaves out, may hold the product to its times."""
     tests = [path for path in repository.python_files() if repository.is_test(path) and path.stem[:9] != "proof_of_"]
     found = [wait for path in tests for wait in short_waits(path)]
     assert not found, "leave out the bound: " + ", ".join(found)

@@ -23,7 +23,7 @@ from tests.upgrade.world import World
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
 
 IS_WHOLE = "UPGRADE_STORES" in os.environ
-"""`make upgrade`, not `make test`."""
+"""`make upgrade`, not `make test-slow`."""
 STORES = [int(count) for count in os.environ.get("UPGRADE_STORES", "6").split(",")]
 """One node for each."""
 COMPARED = [*SECTIONS, *(SLOW_SECTIONS if IS_WHOLE else ())]

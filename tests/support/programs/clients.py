@@ -1,6 +1,6 @@
 """Real S3 clients, run as their users run them: from a shell that sourced `credentials.env`.
 
-The clients live in a virtual environment of their own (.venv-interop, made by `make test`), because their pins of
+The clients live in a virtual environment of their own (.venv-interop, made by `make test-slow`), because their pins of
 botocore disagree with the test environment's. Knows programs and environment variables, nothing of Anvil's code.
 """
 

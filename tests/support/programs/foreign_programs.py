@@ -19,7 +19,7 @@ START_SECONDS = 120
 def installed(program: str, package: str) -> str:
     """The program's path; `package` is Debian's that brings it."""
     found = shutil.which(program, path=f"{os.environ['PATH']}:/usr/sbin")
-    assert found, f"{program} is not installed: `make test` as root installs it, else apt-get install {package}"
+    assert found, f"{program} is not installed: `make test-slow` as root installs it, else apt-get install {package}"
     return found
 
 

@@ -27,6 +27,7 @@ from tests.support.waiting import wait_until
 SMALL = {"shared_buffers": "16MB"}
 
 
+@pytest.mark.slow
 def test_it_keeps_data_over_a_restart_and_makes_both_databases_once(tmp_path: Path) -> None:
     server = EmbeddedPostgres(tmp_path / "pg", settings=SMALL)
     server.start()
@@ -65,6 +66,7 @@ def test_a_second_owner_is_refused_while_the_first_runs(tmp_path: Path) -> None:
         first.stop()
 
 
+@pytest.mark.slow
 def test_a_stale_pid_file_naming_a_living_process_does_not_block_the_start(tmp_path: Path) -> None:
     server = EmbeddedPostgres(tmp_path / "pg", settings=SMALL)
     server.start()
@@ -180,6 +182,7 @@ exec sleep 60
 """
 
 
+@pytest.mark.slow
 def test_a_recovery_that_goes_on_is_not_given_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Ended halfway it would begin anew with the next start, and never be done."""
     data = tmp_path / "pg" / "data"

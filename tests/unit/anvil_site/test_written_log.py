@@ -5,12 +5,14 @@ from __future__ import annotations
 from pathlib import Path
 
 import psycopg
+import pytest
 
 from anvil_site.databases.postgres import EmbeddedPostgres
 from anvil_site.databases.written_log import WrittenLog
 from tests.support.waiting import wait_until
 
 
+@pytest.mark.slow
 def test_each_commit_is_seen(tmp_path: Path) -> None:
     server = EmbeddedPostgres(tmp_path / "pg", settings={"shared_buffers": "16MB"})
     server.start()
