@@ -8,11 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 import time
 from collections.abc import Awaitable, Callable, Mapping, MutableMapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 import psycopg
@@ -22,11 +20,15 @@ from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, missi
 from anvil_site.logs import clean_text
 from anvil_site.process_statistics import age_seconds
 from anvil_site.telemetry import CONTENT_TYPE, Exposition
+from dataplane.contracts import StoreRecord
+from dataplane.shards.store_health import StoreProber
 
 KEEP_SECONDS = 1.0
 CHECK_TIMEOUT_SECONDS = 3.0
 ONE_SERVER_TIMEOUT_SECONDS = 2
 """Of those that a database's URL names: there must be time for the next."""
+STORE_TIMEOUT_SECONDS = 2.0
+"""Shorter than the whole check may take, so that one hanging drive does not fail it."""
 _DETAIL_LIMIT_CHARACTERS = 300
 
 Check = Callable[[], Awaitable[str]]
@@ -193,32 +195,18 @@ def database_check(url: str, expected: frozenset[Migration], *, remark: Callable
     return check
 
 
-def storage_check(paths: Sequence[Path]) -> Check:
+def storage_check(stores: Sequence[StoreRecord]) -> Check:
     """At least one store takes writes; the detail names those that do not."""
+    prober = StoreProber(stores, timeout_seconds=STORE_TIMEOUT_SECONDS)
 
     async def check() -> str:
-        failures = await asyncio.to_thread(lambda: [(path, _write_failure(path)) for path in paths])
-        bad = [f"{path}: {reason}" for path, reason in failures if reason]
-        if len(bad) == len(failures):
-            raise CheckFailed(f"no store is writable: {'; '.join(bad)}")
-        good = len(failures) - len(bad)
-        return f"{good} of {len(failures)} stores writable" + (f"; not {'; '.join(bad)}" if bad else "")
+        faults = await prober.faults()
+        bad = "; ".join(f"{store.path}: {faults[store.number].detail}" for store in stores if store.number in faults)
+        if len(faults) == len(stores):
+            raise CheckFailed(f"no store is writable: {bad}")
+        return f"{len(stores) - len(faults)} of {len(stores)} stores writable" + (f"; not {bad}" if bad else "")
 
     return check
-
-
-def _write_failure(path: Path) -> str:
-    probe = path / f".writable-{os.getpid()}"
-    try:
-        descriptor = os.open(probe, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        try:
-            os.write(descriptor, b"\0" * 4096)
-        finally:
-            os.close(descriptor)
-            probe.unlink(missing_ok=True)
-    except OSError as error:
-        return str(error.strerror)
-    return ""
 
 
 def members_check(alive: Callable[[], int], waiting: Callable[[], str], apart: Callable[[], int]) -> Check:

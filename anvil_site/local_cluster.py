@@ -11,6 +11,7 @@ import argparse
 import http.client
 import os
 import secrets
+import shlex
 import signal
 import subprocess
 import sys
@@ -204,6 +205,7 @@ class LocalCluster:
         lines |= {
             "Credentials": f"{self._layout.credentials}   (for any of them)",
             "Logs, options": f"{self._layout.root}/anvil*.log, anvil*.env",
+            "Status": f"ENV_FILE={shlex.quote(str(self._nodes[0].env_file))} anvil cluster status",
         }
         width = max(map(len, lines)) + 2
         text = "".join(f"  {name + ':':<{width}} {value}\n" for name, value in lines.items())

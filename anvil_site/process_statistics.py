@@ -54,6 +54,15 @@ def age_seconds(pid: int) -> float:
     return max(0.0, time.clock_gettime(time.CLOCK_BOOTTIME) - int(fields[19]) / _TICKS_PER_SECOND)
 
 
+def zombie_status(pid: int) -> int | None:
+    """Return the exit status, as `subprocess` gives it, if the main thread has ended and the process is not reaped."""
+    try:
+        fields = _stat_fields(pid)
+    except OSError:
+        return None
+    return os.waitstatus_to_exitcode(int(fields[49])) if fields[0] == "Z" else None
+
+
 @dataclass(frozen=True, slots=True)
 class _Process:
     name: str

@@ -13,9 +13,10 @@ import shutil
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, get_args
 
 from anvil_site import __version__
+from anvil_site.databases.mirrors.status import DatabaseStatus, MirrorState
 from anvil_site.process_statistics import age_seconds, node_processes
 from anvil_site.usage_table import MAX_BUCKETS, MAX_TENANTS, OTHERS, read_table
 
@@ -28,6 +29,8 @@ _RENDER_AGAIN_AFTER_SECONDS = 0.5
 
 Members = Callable[[], Mapping[str, int]]
 """How many of the cluster are in each state."""
+Database = Callable[[], DatabaseStatus | None]
+"""Returns the status of the embedded database, or None if the node has none."""
 
 
 class NodeMetric(NamedTuple):
@@ -75,6 +78,19 @@ NODE_METRICS = (
         f"Bytes in all buckets of a tenant in the node's region. The {MAX_TENANTS} largest tenants are named, the "
         f"rest is `{OTHERS}`.",
     ),
+    NodeMetric(
+        "anvil_database_mirrors",
+        "gauge",
+        ("state",),
+        "Mirrors of the embedded database: current (holds every acknowledged write), building, behind.",
+    ),
+    NodeMetric("anvil_database_mirrors_wanted", "gauge", (), "Mirrors that the embedded database should have."),
+    NodeMetric(
+        "anvil_database_problems",
+        "gauge",
+        (),
+        "Problems of the embedded database and its mirrors; `anvil cluster status` lists them.",
+    ),
 )
 """What `NodeCollector` reads; what is counted stands in `dataplane/metrics.py`."""
 
@@ -95,7 +111,7 @@ class Exposition:
     """Renders the page; several askers at once, or in quick succession, share one rendering."""
 
     def __init__(
-        self, *, region: str, supervisor_pid: int, directory: Path, members: Callable[[], Mapping[str, int]]
+        self, *, region: str, supervisor_pid: int, directory: Path, members: Members, database: Database
     ) -> None:
         """`directory`: what the supervisor prepared."""
         # Imported here: the library decides at its import whether this process writes files.
@@ -110,7 +126,9 @@ class Exposition:
             self._registry = REGISTRY
         self._node_registry = CollectorRegistry()
         self._node_registry.register(
-            NodeCollector(region=region, supervisor_pid=supervisor_pid, directory=directory, members=members)
+            NodeCollector(
+                region=region, supervisor_pid=supervisor_pid, directory=directory, members=members, database=database
+            )
         )
         self._lock = asyncio.Lock()
         self._page = b""
@@ -133,15 +151,16 @@ _BY_NAME = {metric.name: metric for metric in NODE_METRICS}
 
 
 class NodeCollector:
-    """Read at each scrape, not counted: build, uptime, processes, members, what the buckets hold."""
+    """Read at each scrape, not counted: build, uptime, processes, members, what the buckets hold, mirrors."""
 
     def __init__(
-        self, *, region: str, supervisor_pid: int, directory: Path, members: Callable[[], Mapping[str, int]]
+        self, *, region: str, supervisor_pid: int, directory: Path, members: Members, database: Database
     ) -> None:
         self._region = region
         self._supervisor_pid = supervisor_pid
         self._directory = directory
         self._members = members
+        self._database = database
 
     def collect(self) -> Iterator[Metric]:
         yield _gauge("anvil_build_info", [([__version__, platform.python_version(), self._region], 1)])
@@ -154,6 +173,16 @@ class NodeCollector:
         yield _gauge("anvil_bucket_bytes", [([one.tenant, one.bucket], one.bytes) for one in usage.buckets])
         yield _gauge("anvil_bucket_versions", [([one.tenant, one.bucket], one.versions) for one in usage.buckets])
         yield _gauge("anvil_tenant_bytes", [([one.tenant], one.bytes) for one in usage.tenants])
+        yield from _database_metrics(self._database())
+
+
+def _database_metrics(status: DatabaseStatus | None) -> Iterator[Metric]:
+    if status is None:
+        return
+    states = [mirror.state for mirror in status.mirrors]
+    yield _gauge("anvil_database_mirrors", [([state], states.count(state)) for state in get_args(MirrorState)])
+    yield _gauge("anvil_database_mirrors_wanted", [([], status.wanted_mirrors)])
+    yield _gauge("anvil_database_problems", [([], len(status.problems))])
 
 
 def _gauge(name: str, samples: Sequence[tuple[list[str], float]]) -> Metric:

@@ -16,6 +16,7 @@ from dataplane.errors import InvalidArgument
 
 if TYPE_CHECKING:
     from control.apps import ControlConfig
+    from control.embedded_database import EmbeddedDatabase
     from control.explanations import Explainer
     from control.objects.port import StoreAccess
     from dataplane.crypto.keys import KeyRing
@@ -24,6 +25,10 @@ if TYPE_CHECKING:
 
 
 def _alone() -> View | None:
+    return None
+
+
+def _no_database() -> EmbeddedDatabase | None:
     return None
 
 
@@ -59,6 +64,8 @@ class Deployment:
     """Whose ARNs name no account."""
     metrics: Callable[[], bytes] | None = None
     """The node's metrics in Prometheus's text format; None in a process that does not serve them."""
+    database: Callable[[], EmbeddedDatabase | None] = _no_database
+    """Returns the state of the embedded database and its mirrors, or None unless a node with one runs here."""
 
 
 def install(deployment: Deployment | None) -> None:

@@ -226,6 +226,13 @@ STORE_FREE_BYTES = _gauge(
     "anvil_store_free_bytes", "Free space for shards, without the store's reserve.", ("store",), mode="livemostrecent"
 )
 STORE_UP = _gauge("anvil_store_up", "1 if the store is healthy, else 0.", ("store",), mode="livemostrecent")
+STORE_LOST = _gauge(
+    "anvil_store_lost",
+    "1 while the store's drive is lost, 0 once it is back. `reason`: missing, empty, foreign, damaged, read_only, "
+    "io_error, hanging, detached. Every node reports the lost stores of its whole region.",
+    ("store", "node", "path", "reason"),
+    mode="livemostrecent",
+)
 
 # Repair. `reason`: missing, corrupt, owed, moved, unreachable (dataplane/contracts.py, RepairReason).
 REPAIR_REPORTS = _counter(

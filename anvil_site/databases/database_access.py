@@ -16,6 +16,7 @@ from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.databases.database_urls import django_database, to_writable
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, URL_VARIABLES
+from anvil_site.databases.mirrors.status import read_database_status
 from anvil_site.databases.postgres import (
     GLOBAL_DATABASE,
     REGIONAL_DATABASE,
@@ -147,6 +148,7 @@ def _deployment(options: Options) -> Deployment:
         lambda: _members(layout),
         explain=explain,
         accountless_tenant=accountless,
+        database=lambda: read_database_status(layout),
     )
 
 

@@ -23,7 +23,8 @@ def node_here() -> RunningNode:
         return read_running_node(layout)
     except FileNotFoundError:
         raise CommandError(
-            f"No node runs on {layout.root}. Start it, or set STORAGE_PATH to that of your node.", returncode=FAILED
+            f"No node runs on {layout.root}. Start it, or set STORAGE_PATH or ENV_FILE to that of your node.",
+            returncode=FAILED,
         ) from None
     except (OSError, ValueError) as error:
         raise CommandError(f"No node runs on {layout.root}: {error}", returncode=FAILED) from error

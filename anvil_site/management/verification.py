@@ -13,15 +13,19 @@ from django.core.management.base import CommandError
 from django.db import close_old_connections
 
 from anvil_site.configuration.options import Options
+from anvil_site.management.lost_here import find_lost_here
 from anvil_site.node.inspection import NotReadableError, local_stores, open_inspection
-from control.management.output import FAILED, ControlCommand
+from control.management.output import FAILED, ControlCommand, printable
+from control.management.store_rows import lost_store_row
 from control.services.buckets.bucket_pages import page_after
+from control.services.topology.lost_stores import LostStore
 from dataplane.contracts import StoreRecord
 from dataplane.jobs.verify.blob_proof import BlobProver
 from dataplane.jobs.verify.verdicts import Depth, Finding, Totals
 from dataplane.jobs.verify.verify import VerifiedBucket, Verifier
 from dataplane.metadata.listings.inventory import Inventory
 from dataplane.shards.inspect import Pace, ShardState
+from dataplane.shards.store_health import FaultReason
 from dataplane.token_bucket import TokenBucket
 
 INTERRUPTED = 130
@@ -88,14 +92,18 @@ async def _each(pages: Iterator[list[VerifiedBucket]]) -> AsyncIterator[Verified
 
 
 def verify_and_exit(options: Options, stores: Sequence[StoreRecord], wanted: Wanted, report: VerifyReport) -> None:
-    """Ends the process unless everything is there and right, or where it is interrupted."""
+    """Verify, and exit with a failure if an object is degraded, a store is lost, or the user interrupts."""
     try:
-        verify(options, stores, wanted, report)
+        report.lost_stores = find_lost_here(options, stores)
+        # Every read of a drive that hangs would wait for its timeout; its shards count as unreachable instead.
+        hanging = {lost.number for lost in report.lost_stores if lost.reason == FaultReason.HANGING}
+        verify(options, [store for store in stores if store.number not in hanging], wanted, report)
+        report.lost_stores = find_lost_here(options, stores)
     except KeyboardInterrupt:
         report.end(complete=False)
         sys.exit(INTERRUPTED)
     report.end()
-    if not report.totals.all_full:
+    if report.lost_stores or not report.totals.all_full:
         sys.exit(FAILED)
 
 
@@ -113,6 +121,7 @@ class VerifyReport:
 
     def __init__(self, command: ControlCommand, style: str, limit: int) -> None:
         self.totals = Totals()
+        self.lost_stores: Sequence[LostStore] = ()
         self._command = command
         self._style = style
         self._limit = limit
@@ -133,17 +142,22 @@ class VerifyReport:
     def end(self, *, complete: bool = True) -> None:
         self._progress("")
         summary = _summary(self.totals) | {"findings_left_out": self._left_out, "complete": complete}
+        summary["lost_stores"] = len(self.lost_stores)
+        lost = [lost_store_row(store) for store in self.lost_stores]
         match self._style:
             case "json":
-                self._command.show({"totals": summary, "findings": self._rows})
+                self._command.show({"totals": summary, "findings": self._rows, "lost_stores": lost})
             case "jsonl":
-                self._command.list([{"totals": summary}], columns=())
+                self._command.list([{"totals": summary, "lost_stores": lost}], columns=())
             case _:
                 if self._rows:
                     rows = [row | {"shards": _shards_text(row)} for row in self._rows]
                     self._command.list(rows, columns=FINDING_COLUMNS)
                     self._command.stdout.write("")
                 self._command.show(summary)
+                if self.lost_stores:
+                    messages = (printable(store.message) for store in self.lost_stores)
+                    self._command.stdout.write("\n" + "\n".join(messages))
 
     async def show_progress(self) -> None:
         totals = self.totals

@@ -10,8 +10,10 @@ import asyncio
 import json
 import os
 from collections.abc import AsyncIterator, Sequence
+from concurrent.futures import wait
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from anvil_site.configuration.options import Options
@@ -33,7 +35,9 @@ from dataplane.metadata.database.pool import MetadataPool
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.identity import NotAStore, read_identity
 from dataplane.shards.layout import SHARDS_DIRECTORY
+from dataplane.shards.store_health import HANGING_SECONDS
 from dataplane.transport.base import ShardTransport, StoreFailed
+from dataplane.transport.drive_thread import start_drive_call
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.region import RegionTransport
 
@@ -96,12 +100,12 @@ def local_stores(options: Options) -> list[StoreRecord]:
     """
     numbers = {store.id: store for store in nodes.stores_of(options.region)}
     known = _known_stores(find_layout(options.storage_paths))
+    calls = {path: start_drive_call("identity", partial(_store_id, path)) for path in options.storage_paths}
+    wait(calls.values(), timeout=HANGING_SECONDS)
     found = []
-    for path in options.storage_paths:
-        _require_readable(path)
-        try:
-            store_id = read_identity(path).id
-        except NotAStore:
+    for path, call in calls.items():
+        store_id = call.result() if call.done() else ""
+        if store_id not in numbers:
             store_id = known.get(str(path), "")
         if store_id in numbers:
             record = numbers[store_id]
@@ -118,6 +122,17 @@ def stores_away(stores: Sequence[StoreRecord]) -> dict[int, str]:
         except StoreFailed as failure:
             away[store.number] = str(failure)
     return away
+
+
+def _store_id(path: Path) -> str:
+    """Return the id of the store at `path`, or "" if there is none. Raise `NotReadableError`."""
+    try:
+        _require_readable(path)
+        return read_identity(path).id
+    except PermissionError as error:
+        raise NotReadableError(f"{path} cannot be read: run the command as the account that runs the node.") from error
+    except (NotAStore, OSError):
+        return ""
 
 
 def _require_readable(path: Path) -> None:

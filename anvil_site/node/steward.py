@@ -97,9 +97,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         keeper = LeaseKeeper(rows, holder)
         passes = await stack.enter_async_context(open_store_passes(options, node, engine, rows, keeper))
         reloaded.append(lambda fresh: passes.set_scrub_rate(fresh.scrub_bytes_per_second))
-        repairs = await stack.enter_async_context(
-            open_repairs(options, node, engine, leases=rows, keeper=keeper, swept=passes.stores)
-        )
+        repairs = await stack.enter_async_context(open_repairs(options, node, engine, leases=rows, keeper=keeper))
         reloaded.append(repairs.obey)
         access_logs = stack.enter_context(delivery_job(options, engine, keeper))
         event_jobs, event_tasks = _of_events(options, engine, keeper, stack)

@@ -28,6 +28,7 @@ from anvil_site.databases.database_access import install_deployment, urls_by_ali
 from anvil_site.databases.database_urls import to_writable
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.databases.migration_state import expected_migrations
+from anvil_site.databases.mirrors.status import read_database_status
 from anvil_site.health import HealthApplication, Readiness, database_check, members_check, storage_check
 from anvil_site.listener.grpc_server import GrpcServer, start_grpc
 from anvil_site.listener.limits import Limits, limits_for
@@ -366,7 +367,7 @@ def _readiness(
                 urls[GLOBAL_ALIAS], expected_migrations(GLOBAL_ALIAS), remark=lambda: listener.trouble
             ),
             "regional_database": database_check(urls[REGIONAL_ALIAS], expected_migrations(REGIONAL_ALIAS)),
-            "storage": storage_check([Path(store.path) for store in node.stores]),
+            "storage": storage_check(node.stores),
             "members": members_check(membership.alive, lambda: membership.waiting, lambda: membership.apart),
         }
     )
@@ -383,11 +384,13 @@ def _api(
 
 
 def _exposition(options: Options, node: RunningNode, membership: Membership) -> Exposition:
+    layout = find_layout(options.storage_paths)
     return Exposition(
         region=options.region,
         supervisor_pid=node.pid,
-        directory=find_layout(options.storage_paths).metrics,
+        directory=layout.metrics,
         members=lambda: membership.states,
+        database=lambda: read_database_status(layout),
     )
 
 

@@ -149,6 +149,7 @@ def _shown(status: ClusterStatus) -> dict[str, Any]:
     return {
         "troubles": [trouble for trouble in status.troubles if trouble != f"{status.healing.pause}."],  # it has its own
         "healing": healing,
+        "database": status.database,
         "redundancy": redundancy_row(status.redundancy),
         "to_repair": healing["missing"] + healing["corrupt"] + healing["unreachable"],
         "left": duration(status.healing.left_seconds) if left.shards else "nothing to do",

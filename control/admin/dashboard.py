@@ -15,6 +15,7 @@ from control.admin.charts import charts_of, region_charts
 from control.admin.first_steps import FEW_VERSIONS, first_steps
 from control.admin.repair import repair_card
 from control.admin.tenancy import tenant_of
+from control.deployment import installed
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant
 from control.services.topology.room import room_of
 from dataplane.contracts import StoreState
@@ -33,6 +34,7 @@ def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     context |= first_steps(request)
     context["setup_is_open"] = held is not None and held["versions"] < FEW_VERSIONS
     context["redundancy"] = repair_card()
+    context["database"] = installed().database()
     context |= region_charts(request)
     context["last_changes"] = AuditEntry.objects.all()[:LAST_CHANGES]
     return context

@@ -65,6 +65,12 @@ def headline(status: repair_status.RepairStatus) -> dict[str, str]:
                 "A store is unreachable. Its objects are degraded until it returns or its shards are rebuilt elsewhere."
             ),
         }
+    if status.lost:
+        return {
+            "kind": "warning",
+            "text": f"{_stores(len(status.lost), 'lost')}.",
+            "more": "Shards on a read-only drive are still read, but new objects may get less redundancy.",
+        }
     if status.full:
         return {
             "kind": "warning",
@@ -86,8 +92,8 @@ def headline(status: repair_status.RepairStatus) -> dict[str, str]:
     }
 
 
-def repair_card() -> dict[str, str]:
-    """For the console's first page: one sentence, and the way to the page. It asks for little."""
+def repair_card() -> dict[str, Any]:
+    """For the console's first page: one sentence, the lost stores, and the way to the page. It asks for little."""
     url = reverse(f"admin:{NAME}")
     try:
         seen = repair_status.glance(installed().regional.region)
@@ -100,8 +106,8 @@ def repair_card() -> dict[str, str]:
         text = f"{counted(seen.waiting)} {_verb(seen.waiting, 'waits', 'wait')} for repair."
     if seen.unreadable:
         text = f"Some objects cannot be read. {text}"
-    if seen.away:
-        text = f"{_stores(seen.away, 'away')}. {text}"
+    if seen.lost:
+        text = f"{_stores(len(seen.lost), 'lost')}. {text}"
     if seen.full:
         text = f"{_stores(seen.full, 'full')}. {text}"
     if seen.paused:
@@ -110,10 +116,10 @@ def repair_card() -> dict[str, str]:
         "danger"
         if seen.without_spare or seen.unreadable
         else "warning"
-        if seen.waiting or seen.away or seen.full or seen.paused or seen.single_store
+        if seen.waiting or seen.lost or seen.full or seen.paused or seen.single_store
         else "success"
     )
-    return {"kind": kind, "url": url, "text": text}
+    return {"kind": kind, "url": url, "text": text, "lost": seen.lost}
 
 
 class RepairView(View):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
 from typing import Any
 
 from django import forms
@@ -20,7 +19,7 @@ from control.admin.trace import trace_urls
 from control.models import Cell, Node, Region, Store
 from control.services.origin import Origin
 from control.services.topology import regions, stores
-from control.services.topology.lost_stores import is_away
+from control.services.topology.lost_stores import down_nodes, loss_of
 from dataplane.contracts import StoreState
 
 
@@ -103,12 +102,12 @@ class StoreChangeForm(ServiceForm):
 
 @admin.register(Store)
 class StoreAdmin(ConsoleAdmin):
-    list_display = ("number", "condition", "free", "capacity", "host", "region", "last_seen_at")
+    list_display = ("number", "condition", "storage_path", "free", "capacity", "host", "region", "last_seen_at")
     list_filter = ("region", "state", "read_only")
     list_select_related = ("region", "node")
     readonly_fields = (
-        "number", "store_id", "region", "node", "condition", "weight", "free", "capacity", "last_seen_at",
-        "created_at",
+        "number", "store_id", "region", "node", "storage_path", "condition", "problem", "weight", "free", "capacity",
+        "last_seen_at", "created_at",
     )  # fmt: skip
     change_form_class = StoreChangeForm
 
@@ -116,16 +115,25 @@ class StoreAdmin(ConsoleAdmin):
         return [*repair_urls(self), *super().get_urls()]
 
     @labelled(
-        "State", {"works": "success", "read-only": "info", "away": "danger", "leaving": "warning", "removed": "info"}
+        "State", {"works": "success", "read-only": "info", "lost": "danger", "leaving": "warning", "removed": "info"}
     )
     def condition(self, store: Store) -> str:
         if store.state == StoreState.REMOVED:
             return "removed"
-        if is_away(store, datetime.now(UTC)):
-            return "away"
+        if loss_of(store, down_nodes()) is not None:
+            return "lost"
         if store.state == StoreState.ACTIVE:
             return "read-only" if store.read_only else "works"
         return store.state
+
+    @admin.display(description="Path", ordering="path")
+    def storage_path(self, store: Store) -> str:
+        return store.path or "unknown"
+
+    @admin.display(description="Problem")
+    def problem(self, store: Store) -> str:
+        lost = loss_of(store, down_nodes())
+        return "none" if lost is None else lost.message
 
     @admin.display(description="Node", ordering="node__hostname")
     def host(self, store: Store) -> str:

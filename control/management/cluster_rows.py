@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from control.management.store_rows import database_row, lost_store_row
 from control.services.cluster_status import ClusterStatus, Healing, NodeStatus
 from control.services.repair.healing_pause import Pause
 from control.services.repair.redundancy import Redundancy
@@ -69,6 +70,8 @@ def cluster_document(status: ClusterStatus) -> dict[str, Any]:
         "healing": healing_row(status.healing),
         "stores": {state.replace("-", "_"): list(numbers) for state, numbers in status.stores.items()},
         "nodes": [node_row(node) for node in status.nodes],
+        "lost_stores": [lost_store_row(lost) for lost in status.repair.lost],
+        "database": database_row(status.database),
     }
 
 

@@ -142,8 +142,12 @@ def _text(value: Any) -> str:
         return ", ".join(_text(entry) for entry in value) or "-"
     if isinstance(value, dict):
         return json.dumps(value, default=_json_value, ensure_ascii=False)
-    # Names come from other people: control characters would let one forge lines or drive the terminal.
-    return "".join(character if character.isprintable() else repr(character)[1:-1] for character in str(value))
+    return printable(str(value))
+
+
+def printable(text: str) -> str:
+    """Escape control characters, with which a name or a path could forge lines or drive the terminal."""
+    return "".join(character if character.isprintable() else repr(character)[1:-1] for character in text)
 
 
 def _json_value(value: Any) -> Any:

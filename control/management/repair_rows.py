@@ -8,7 +8,7 @@ from control.services.repair.repair_status import Pass, QueueLine, RepairStatus,
 
 STORE_COLUMNS = (
     "number", "state", "read_only", "last_seen", "free_bytes", "found_missing", "found_corrupt", "orphans_held",
-    "scrub", "scrub_share", "scrubbed", "orphans", "swept",
+    "scrub", "scrub_share", "scrubbed", "orphans", "swept", "path",
 )  # fmt: skip
 QUEUE_COLUMNS = ("kind", "priority", "pending", "running", "failing", "dead", "oldest_seconds")
 FAILING_COLUMNS = ("id", "kind", "key", "attempts", "dead", "due", "error")
@@ -56,6 +56,7 @@ def _store_row(store: StoreStatus) -> dict[str, Any]:
     return {
         "number": store.number,
         "node": store.node,
+        "path": store.path or None,
         "state": store.state,
         "read_only": store.read_only,
         "last_seen": store.last_seen,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from control.management.store_rows import StoreHealth
 from control.models import (
     AdminUser,
     App,
@@ -32,6 +33,9 @@ STORE_COLUMNS = (
     "capacity_bytes",
     "last_seen_at",
     "store_id",
+    "health",
+    "path",
+    "database",
 )
 TENANT_COLUMNS = ("name", "enabled", "apps", "buckets", "bucket_limit", "created_at")
 APP_COLUMNS = ("tenant", "name", "enabled", "client_ids", "created_at")
@@ -55,7 +59,8 @@ def region_row(region: Region) -> dict[str, Any]:
     }
 
 
-def store_row(store: Store) -> dict[str, Any]:
+def store_row(store: Store, health: StoreHealth | None = None) -> dict[str, Any]:
+    """Describe a store. A list passes one `health` for all its rows."""
     return {
         "number": store.number,
         "region": store.region.name,
@@ -67,6 +72,7 @@ def store_row(store: Store) -> dict[str, Any]:
         "capacity_bytes": store.capacity_bytes,
         "last_seen_at": store.last_seen_at,
         "store_id": store.store_id,
+        **(health or StoreHealth()).fields(store),
     }
 
 

@@ -38,6 +38,12 @@ class Store(models.Model):
     """Room for shards when it was last seen."""
     drive = models.CharField(max_length=64, default="", db_default="", editable=False)
     """The same for stores that share a file system, and with it their room; "" where it was not told."""
+    path = models.TextField(default="", db_default="", editable=False)
+    """Its storage path on its node; empty until the node has reported it."""
+    fault = models.CharField(max_length=32, default="", db_default="", editable=False)
+    """The `FaultReason` that its node reports; empty while the drive works."""
+    fault_detail = models.TextField(default="", db_default="", editable=False)
+    fault_reported_at = models.DateTimeField(null=True, editable=False)
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from control.deployment import installed
+from control.embedded_database import EmbeddedDatabase
 from control.models import Node, NodeState, Store
 from control.services.repair import healing_tally, repair_status
 from control.services.repair.healing_pause import Pause
@@ -88,6 +89,7 @@ class ClusterStatus:
     healing: Healing
     repair: RepairStatus
     redundancy: Redundancy
+    database: EmbeddedDatabase | None
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -108,7 +110,9 @@ class ClusterStatus:
         # Repairs that have been tried know of some of the unreadable objects only.
         known = self.repair.unreadable_concern if self.redundancy.short.unreadable else None
         concerns = [concern for concern in self.repair.concerns if concern.away not in said and concern != known]
-        found += [concern.text for concern in concerns]
+        found += [each.text if each.away is None else f"{each.text} {each.advice}" for each in concerns]
+        if self.database is not None:
+            found += self.database.problems
         if self.healing.short.shards:
             found.append(f"{self.healing.short.shards:,} shards are missing, corrupt or unreachable.")
         if text := str(self.redundancy):
@@ -120,7 +124,7 @@ def unusual(store: StoreStatus) -> str:
     """`full`, `away`, `leaving`, `read-only`, or "" for a store that works as it should."""
     if store.state != StoreState.ACTIVE:
         return store.state
-    if store.read_only:
+    if store.read_only or store.lost is not None:
         return "read-only"
     return "full" if store.is_full else ""
 
@@ -162,7 +166,7 @@ def status() -> ClusterStatus:
     taking = [store for node in found for store in node.stores if store.state == StoreState.ACTIVE]
     lost, count = [store.number for store in repair.away], held_shards.last()
     healing = _healing(repair, count, lost)
-    return ClusterStatus(found, room_of(taking), healing, repair, redundancy(lost, count))
+    return ClusterStatus(found, room_of(taking), healing, repair, redundancy(lost, count), installed().database())
 
 
 def _healing(repair: RepairStatus, count: Count | None, lost: Sequence[int]) -> Healing:

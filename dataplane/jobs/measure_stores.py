@@ -1,4 +1,4 @@
-"""Measures the stores of this node for the metrics: size, free space, and whether they work. Logs which are full.
+"""Measures the stores of this node for the metrics: size and free space. Logs which are full.
 
 Must not know: who looks at the metrics.
 """
@@ -34,8 +34,6 @@ class MeasureStores:
     async def run(self) -> None:
         for number, space in (await self._spaces()).items():
             store = str(number)
-            works = isinstance(space, StoreSpace)
-            metrics.STORE_UP.labels(store).set(int(works))
             # Of a store that is away nothing is known; what it had is no room now.
             metrics.STORE_FREE_BYTES.labels(store).set(space.free_bytes if isinstance(space, StoreSpace) else 0)
             if isinstance(space, StoreSpace):

@@ -12,6 +12,7 @@ import os
 import threading
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
+from concurrent.futures import wait
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TypeVar
@@ -34,6 +35,7 @@ from dataplane.transport.base import (
     StoreSpace,
     WriteGroup,
 )
+from dataplane.transport.drive_thread import start_drive_call
 from dataplane.transport.lanes import Lane
 from dataplane.transport.probes import Look, StoreProbes
 
@@ -87,8 +89,7 @@ class LocalTransport:
         self._written_off: set[int] = set()
         self._lanes: dict[int, Lane] = {}
         lane_of_device: dict[int, Lane] = {}
-        for number, files in self._files.items():
-            device = files.device()
+        for number, device in _devices(self._files, self._limits.probe_wait_seconds).items():
             if device not in lane_of_device:
                 lane_of_device[device] = self._new_lane(number)
             self._lanes[number] = lane_of_device[device]
@@ -256,6 +257,13 @@ class LocalTransport:
         for index, number in stores.items():
             lanes[self._lanes[number]].append(index)
         return list(lanes.items())
+
+
+def _devices(stores: Mapping[int, StoreFiles], wait_seconds: float) -> dict[int, int]:
+    """Return the device of each store. A store that hangs gets a number of its own and does not delay the start."""
+    calls = {number: start_drive_call(f"device-{number}", files.device) for number, files in stores.items()}
+    wait(calls.values(), timeout=wait_seconds)
+    return {number: call.result() if call.done() else -1 - number for number, call in calls.items()}
 
 
 def _side_by_side(lane: Lane, expected_bytes: int) -> bool:

@@ -4,6 +4,11 @@
 groups:
   - name: anvil-stores
     rules:
+      - alert: AnvilStoreLost
+        expr: max by (store, node, path, reason) (anvil_store_lost) > 0
+        annotations:
+          summary: "Store {{ $labels.store }} at {{ $labels.path }} on {{ $labels.node }} is lost ({{ $labels.reason }}): anvil cluster status says what to do."
+          runbook: docs/operate/troubleshoot.md#a-store-is-lost
       - alert: AnvilScrubFoundDamage
         expr: max by (store) (anvil_scrub_damaged_shards) > 0
         annotations:
@@ -59,6 +64,25 @@ groups:
         annotations:
           summary: "Files on store {{ $labels.store }} are orphans that wait for a decision: anvil repair status."
           runbook: docs/operate/repair.md#orphan-files
+  - name: anvil-metadata
+    rules:
+      - alert: AnvilDatabaseMirrorsMissing
+        expr: anvil_database_mirrors_wanted - ignoring (state) anvil_database_mirrors{state="current"} > 0
+        for: 5m
+        annotations:
+          summary: "The embedded database of {{ $labels.instance }} has {{ $value }} fewer current mirrors than it should: anvil cluster status."
+          runbook: docs/operate/monitor.md#mirrors-of-the-embedded-database
+      - alert: AnvilDatabaseProblem
+        expr: anvil_database_problems > 0
+        for: 1m
+        annotations:
+          summary: "The embedded database of {{ $labels.instance }} or a mirror of it has a problem: anvil cluster status names it."
+          runbook: docs/operate/monitor.md#mirrors-of-the-embedded-database
+      - alert: AnvilMetadataSnapshotLate
+        expr: max(anvil_metadata_snapshot_age_seconds) > 2 * 3600
+        annotations:
+          summary: "Changes older than two hours are in no metadata snapshot and would be lost with the database. The log says why."
+          runbook: docs/operate/troubleshoot.md#metadata-snapshots-are-late
   - name: anvil-background-work
     rules:
       - alert: AnvilTaskDead

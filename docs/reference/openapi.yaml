@@ -5593,8 +5593,19 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ClusterNode'
+        lost_stores:
+          type: array
+          items:
+            $ref: '#/components/schemas/LostStore'
+        database:
+          allOf:
+          - $ref: '#/components/schemas/EmbeddedDatabase'
+          nullable: true
+          description: 'null: the node has no embedded database.'
       required:
+      - database
       - healing
+      - lost_stores
       - nodes
       - redundancy
       - room
@@ -5647,6 +5658,17 @@ components:
           version: 0.1.0
           started_at: '2026-01-31T09:30:00Z'
           created_at: '2026-01-31T09:30:00Z'
+        lost_stores: []
+        database:
+          path: /data/d1
+          wanted_mirrors: 1
+          current_mirrors: 1
+          mirrors:
+          - path: /data/d2
+            state: current
+            size_bytes: 83000000
+          problems: []
+          notices: []
     Concern:
       type: object
       properties:
@@ -5728,6 +5750,66 @@ components:
       example:
         app: acme/web
         enabled: true
+    DatabaseMirror:
+      type: object
+      properties:
+        path:
+          type: string
+          description: The storage path that holds the mirror.
+        state:
+          type: string
+          description: current (it holds every acknowledged write), building or behind.
+        size_bytes:
+          type: integer
+      required:
+      - path
+      - size_bytes
+      - state
+      example:
+        path: /data/d2
+        state: current
+        size_bytes: 83000000
+    EmbeddedDatabase:
+      type: object
+      properties:
+        path:
+          type: string
+          description: The storage path that holds the database.
+        wanted_mirrors:
+          type: integer
+        current_mirrors:
+          type: integer
+        mirrors:
+          type: array
+          items:
+            $ref: '#/components/schemas/DatabaseMirror'
+        problems:
+          type: array
+          items:
+            type: string
+          description: These are also among the troubles.
+        notices:
+          type: array
+          items:
+            type: string
+          description: What needs a decision but reduces no redundancy.
+      required:
+      - current_mirrors
+      - mirrors
+      - notices
+      - path
+      - problems
+      - wanted_mirrors
+      example:
+        path: /data/d1
+        wanted_mirrors: 1
+        current_mirrors: 1
+        mirrors:
+        - path: /data/d2
+          state: current
+          size_bytes: 83000000
+        problems: []
+        notices: []
     EncryptionKey:
       type: object
       description: 'Mix into the serializer of a request, before its base. What replies
@@ -7021,6 +7103,44 @@ components:
         fields:
           nmae:
           - Unknown field; choose from name.
+    LostStore:
+      type: object
+      properties:
+        number:
+          type: integer
+        node:
+          type: string
+          description: The host name.
+        node_id:
+          type: string
+        path:
+          type: string
+          nullable: true
+          description: 'null: its node has not reported it.'
+        reason:
+          type: string
+          description: One of missing, empty, foreign, damaged, read_only, io_error,
+            hanging, detached, node_down, unseen.
+        detail:
+          type: string
+        advice:
+          type: string
+      required:
+      - advice
+      - detail
+      - node
+      - node_id
+      - number
+      - path
+      - reason
+      example:
+        number: 0
+        node: 6f1b7c9e52d84a0b9c3d1e7f8a2b4c6d
+        node_id: 6f1b7c9e52d84a0b9c3d1e7f8a2b4c6d
+        path: null
+        reason: ''
+        detail: The request has invalid fields.
+        advice: ''
     MemberRequest:
       type: object
       description: 'Mix into the serializer of a request, before its base. What replies
@@ -8685,13 +8805,40 @@ components:
           type: string
           format: date-time
           readOnly: true
+        path:
+          type: string
+          nullable: true
+          readOnly: true
+          description: 'Its storage path; null: its node has not reported it.'
+        health:
+          type: string
+          nullable: true
+          readOnly: true
+          description: 'ok, or why the store is lost: missing, empty, foreign, damaged,
+            read_only, io_error, hanging, detached, node_down, unseen; null: it was
+            removed.'
+        problem:
+          type: string
+          nullable: true
+          readOnly: true
+          description: 'Of a lost store: what is wrong and what to do.'
+        database:
+          type: string
+          nullable: true
+          readOnly: true
+          description: 'What it holds of the embedded database: primary, current mirror,
+            building mirror or behind mirror.'
       required:
       - capacity_bytes
       - created_at
+      - database
+      - health
       - id
       - last_seen_at
       - node
       - number
+      - path
+      - problem
       - region
       - state
       - store_id
@@ -8709,6 +8856,10 @@ components:
         state: active
         last_seen_at: null
         created_at: '2026-01-31T09:30:00Z'
+        path: /data/d1
+        health: ok
+        problem: null
+        database: primary
     StoreRepair:
       type: object
       properties:
@@ -8716,9 +8867,13 @@ components:
           type: integer
         node:
           type: string
+        path:
+          type: string
+          nullable: true
+          description: 'null: its node has not reported it.'
         state:
           type: string
-          description: 'active, leaving, or away: unreachable for some minutes.'
+          description: 'active, leaving, or away: lost, and its shards cannot be read.'
         read_only:
           type: boolean
         last_seen:
@@ -8753,12 +8908,14 @@ components:
       - number
       - orphan_pass
       - orphans_held
+      - path
       - read_only
       - scrub_pass
       - state
       example:
         number: 0
         node: 6f1b7c9e52d84a0b9c3d1e7f8a2b4c6d
+        path: /data/d1
         state: ''
         read_only: false
         last_seen: null

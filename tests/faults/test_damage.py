@@ -180,7 +180,10 @@ def _make_read_only(node: DamagedNode) -> None:
         with node.unrepaired():
             flip_bits(node.shards(1)[:6])
             assert node.verify() == 1
-        node.repair()  # and it proves that all is whole: what a read-only drive holds is as good as before
+        assert node.command("repair", "run", "--wait").returncode == 1, "a read-only drive is a lost store"
+        report = node.verified()
+        assert [lost["reason"] for lost in report["lost_stores"]] == ["read_only"]
+        assert report["findings"] == [], "what a read-only drive holds is as good as before"
     finally:
         subprocess.run(["mount", "-o", "remount,rw", str(path)], check=True)
 

@@ -154,7 +154,8 @@ def test_without_a_spare_store_a_removal_waits_for_one(node: DamagedNode) -> Non
 def test_a_store_that_stays_away_is_made_up_for_and_welcome_back(node: DamagedNode) -> None:
     with node.read_throughout():
         with taken_away(node.store(6)):
-            wait_until(lambda: node.verify("--quick") == 0, "all is on the other stores", LONG_SECONDS)
+            wait_until(lambda: node.verified("--quick")["totals"]["short"] == 0, "all is elsewhere", LONG_SECONDS)
+            assert node.verify("--quick") == 1, "the store is still lost"
             node.put("while-away", random.Random("a").randbytes(2 * MIB))
         node.read_all()
         assert node.verify() == 0

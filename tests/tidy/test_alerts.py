@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
+from anvil_site.telemetry import NODE_METRICS
 from dataplane.metrics import DEFINITIONS
 from tests.support.node_process import ROOT
 from tests.tidy.test_documents import anchors
@@ -21,6 +22,10 @@ RULES = ROOT / "deploy/prometheus/alerts.yml"
 _SERIES = re.compile(r"(\w+)\{(.*)\}")
 
 FIRING = {
+    "AnvilStoreLost": ['anvil_store_lost{store="3",node="anvil1",path="/data/d3",reason="missing"} 1'],
+    "AnvilDatabaseMirrorsMissing": ['anvil_database_mirrors{state="current"} 1', "anvil_database_mirrors_wanted{} 2"],
+    "AnvilDatabaseProblem": ["anvil_database_problems{} 1"],
+    "AnvilMetadataSnapshotLate": ["anvil_metadata_snapshot_age_seconds{} 7201"],
     "AnvilTaskDead": ['anvil_task_queue_length{kind="RepairBlob",state="dead"} 1'],
     "AnvilTasksLate": ['anvil_task_oldest_seconds{kind="RepairBlob"} 4000'],
     "AnvilTasksFail": ['anvil_task_runs_total{kind="RepairBlob",outcome="failed"} 0+2'],
@@ -57,7 +62,10 @@ def test_runbooks_exist() -> None:
 
 def test_series_are_those_of_a_node() -> None:
     """Prometheus has a label `job` of its own, and calls that of a node `exported_job`."""
-    known = {each.name: {"exported_job" if label == "job" else label for label in each.labels} for each in DEFINITIONS}
+    known = {
+        name: {"exported_job" if label == "job" else label for label in labels}
+        for name, _, labels, _ in (*DEFINITIONS, *NODE_METRICS)
+    }
     for series in (series for each in FIRING.values() for series in each):
         match = _SERIES.match(series)
         assert match is not None

@@ -1,72 +1,119 @@
-"""The drives of a node, looked at every few seconds: an empty one in the place of a store is taken, and repairs that
-waited for a store go on once it is back. A drive that hangs holds nobody up but itself. Must not know: databases."""
+"""Probes the drives of a node every few seconds and reports those that are lost or back.
+
+An empty drive that is mounted in the place of a store becomes that store. A drive that hangs delays no other. This
+module knows nothing of databases.
+"""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+import logging
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Protocol
 
 from anvil_site.layout import Layout
 from anvil_site.node.drives.drive_replacement import adopt_empty_drive, remember_mounts
 from dataplane.contracts import StoreRecord
-from dataplane.jobs.scans.store_passes import SweptStore
+from dataplane.shards.durable_directory import sync_directory
+from dataplane.shards.identity import NotAStore, read_identity
+from dataplane.shards.layout import make_directories
+from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreFault, StoreProber, probe_store
 from dataplane.tasks.registry import PeriodicJob
-from dataplane.transport.base import ShardFailure
 
-EVERY_SECONDS = 5.0
-DRIVE_SECONDS = 2.0
-"""How long a drive may take to show what is on it."""
+logger = logging.getLogger(__name__)
+
+EVERY_SECONDS = 4.0
+
+_WITHOUT_SHARDS = frozenset({FaultReason.MISSING, FaultReason.EMPTY, FaultReason.FOREIGN, FaultReason.DAMAGED})
+"""After these faults, the drive that works at the path may be a new one."""
+
+
+class DriveEvents(Protocol):
+    """Receives what the watch finds. A call that raises is repeated after the next probe."""
+
+    async def faults_changed(self, faults: Mapping[int, StoreFault]) -> None:
+        """Take all current faults, by store number. This is also called after the first probe."""
+
+    async def adopted(self, store: StoreRecord) -> None:
+        """Take note that an empty drive became the store."""
+
+    async def returned(self, possibly_empty: Sequence[int]) -> None:
+        """Take note that stores work which did not before, or were not probed before.
+
+        `possibly_empty` are the numbers of those that may have lost their shards.
+        """
 
 
 class DriveWatch:
-    """`swept` are the same stores with their quiet lanes."""
-
     def __init__(
         self,
         stores: Sequence[StoreRecord],
-        swept: Sequence[SweptStore],
         layout: Layout,
+        events: DriveEvents,
         *,
-        on_replaced: Callable[[StoreRecord], Awaitable[None]],
-        on_back: Callable[[], Awaitable[None]],
+        hanging_seconds: float = HANGING_SECONDS,
     ) -> None:
-        """`on_back` is told that a store works which did not when it was last looked at; at first, that any does."""
-        self._records = {store.number: store for store in stores}
-        self._swept = swept
+        self._stores = {store.number: store for store in stores}
         self._layout = layout
-        self._on_replaced = on_replaced
-        self._on_back = on_back
-        self._working: set[int] = set()
+        self._events = events
+        self._prober = StoreProber(stores, timeout_seconds=hanging_seconds, probe=self._probe)
+        self._faults: Mapping[int, StoreFault] = {}
+        self._reported: Mapping[int, StoreFault] | None = None
+        self._adopted: set[int] = set()
+        self._returned = set(self._stores)
+        self._possibly_empty: set[int] = set()
 
     def periodic_job(self) -> PeriodicJob:
         return PeriodicJob("watch-drives", self.run, EVERY_SECONDS)
 
     async def run(self) -> None:
-        working: set[int] = set()
-        for store in self._swept:
-            number = store.directory.number
-            works, replaced = await self._look(store)
-            if replaced:
-                await self._on_replaced(self._records[number])
-                self._working.discard(number)
-            if works:
-                working.add(number)
-        if working - self._working:
-            await self._on_back()
-        self._working = working
-        paths = [store.directory.path for store in self._swept if store.directory.number in working]
-        await asyncio.to_thread(remember_mounts, paths, self._layout)
+        faults = await self._prober.faults()
+        self._note(faults)
+        if faults != self._reported:
+            self._reported = None  # A call that fails may have had a part of its effect.
+            await self._events.faults_changed(faults)
+            self._reported = faults
+        for number in sorted(self._adopted):
+            await self._events.adopted(self._stores[number])
+            self._adopted.discard(number)
+            self._returned.add(number)
+            self._possibly_empty.add(number)
+        if returned := self._returned - faults.keys():
+            await self._events.returned(sorted(returned & self._possibly_empty))
+            self._returned -= returned
+            self._possibly_empty -= returned
+        working = [Path(store.path) for number, store in self._stores.items() if number not in faults]
+        await asyncio.to_thread(remember_mounts, working, self._layout)
 
-    async def _look(self, store: SweptStore) -> tuple[bool, bool]:
-        """Whether the store works, and whether it was made anew just now."""
-        path, store_id = store.directory.path, self._records[store.directory.number].id
+    def _note(self, faults: Mapping[int, StoreFault]) -> None:
+        for number, store in self._stores.items():
+            fault, about = faults.get(number), {"store": number, "path": store.path}
+            if fault is not None:
+                self._returned.add(number)
+                if fault.reason in _WITHOUT_SHARDS:
+                    self._possibly_empty.add(number)
+                if fault != self._faults.get(number):
+                    logger.error("Store lost", extra={**about, "reason": fault.detail})
+            elif number in self._faults:
+                logger.info("Store is back", extra=about)
+        self._faults = faults
 
-        def look() -> tuple[bool, bool]:
-            replaced = adopt_empty_drive(path, store_id, self._layout)
-            store.directory.require_itself()
-            return True, replaced
-
+    def _probe(self, store: StoreRecord) -> StoreFault | None:
+        """Probe the store, and make it usable again if that needs no operator. This runs in the store's thread."""
+        fault, path = probe_store(store), Path(store.path)
+        if fault is None:
+            return None
         try:
-            return await store.lane.run(look, timeout_seconds=DRIVE_SECONDS)
-        except (ShardFailure, OSError):
-            return False, False
+            if fault.reason is FaultReason.EMPTY and adopt_empty_drive(path, store.id, self._layout):
+                self._adopted.add(store.number)
+            # Waiting for the second probe leaves somebody who is deleting the whole store undisturbed.
+            elif fault.reason is FaultReason.DAMAGED and fault == self._faults.get(store.number):
+                if read_identity(path).id == store.id:
+                    make_directories(path)
+                    sync_directory(path)
+            else:
+                return fault
+        except (NotAStore, OSError):
+            return fault
+        return probe_store(store)

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
 from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
+from anvil_site.node.drives.drive_reports import DriveReports
 from anvil_site.node.drives.drive_watch import DriveWatch
 from anvil_site.node.drives.repair_pause import HealingSwitch
 from anvil_site.node.drives.store_watch import StoreSightings
@@ -15,9 +16,7 @@ from anvil_site.node.engine import Engine
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
 from control.services.origin import Origin
-from control.services.repair import repair
 from control.services.topology import erasure_profiles, stores
-from dataplane.contracts import StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.jobs.leased import LeaseKeeper
@@ -29,8 +28,9 @@ from dataplane.jobs.redundancy.recode import Recode
 from dataplane.jobs.redundancy.repair_blob import RepairBlob
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
 from dataplane.jobs.redundancy.throttle import Throttle
-from dataplane.jobs.scans.passes import PassKeeper
-from dataplane.jobs.scans.store_passes import SweptStore
+from dataplane.jobs.scans.losses import LossSearch
+from dataplane.jobs.scans.passes import PassKeeper, Progress
+from dataplane.jobs.scans.store_scans import StoreScans
 from dataplane.metadata.redundancy.profile_marks import ProfileMarks
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
@@ -62,7 +62,6 @@ async def open_repairs(
     *,
     leases: LeaseRows,
     keeper: LeaseKeeper,
-    swept: Sequence[SweptStore],
 ) -> AsyncIterator[Repairs]:
     rows, healing = RepairRows(engine.metadata.pool), HealingRows(engine.metadata.pool)
     throttle = Throttle(options.repair_bytes_per_second)
@@ -74,9 +73,6 @@ async def open_repairs(
         await in_thread(lambda: stores.end_removal(number, region=options.region, origin=origin))
         await watch.refresh()
 
-    async def on_replaced(store: StoreRecord) -> None:
-        await in_thread(lambda: stores.record_replacement(store.id, origin=origin, path=store.path))
-
     moves = MoveShards(
         rows,
         healing,
@@ -87,12 +83,17 @@ async def open_repairs(
         passes=PassKeeper(leases, keeper, settle=reports.flush),
     )
     rebalance = _rebalance(options, engine, throttle, PassKeeper(leases, keeper))
-    drives = DriveWatch(
-        node.stores, swept, find_layout(options.storage_paths), on_replaced=on_replaced, on_back=_hasten
-    )
+    scans = _store_scans(engine, reports, PassKeeper(leases, keeper, settle=reports.flush))
     sightings = StoreSightings(options.region, engine.own_stores, grace_seconds=options.repair_grace_seconds)
+    drive_reports = DriveReports(node, watch, sightings, scans)
+    drives = DriveWatch(node.stores, find_layout(options.storage_paths), drive_reports)
     blobs = RepairBlob(
-        rows, engine.transport, watch.conditions, throttle, bytes_per_second=options.repair_bytes_per_second
+        rows,
+        engine.transport,
+        watch.conditions,
+        throttle,
+        bytes_per_second=options.repair_bytes_per_second,
+        on_missing=scans.request,
     )
     switch = HealingSwitch(options.region, blobs, rebalance, may_rebalance=options.rebalance)
     await switch.look()
@@ -104,16 +105,22 @@ async def open_repairs(
         rebalance.periodic_job(),
         MeasureRepairs(rows).periodic_job(),
         drives.periodic_job(),
+        drive_reports.periodic_job(),
     ]
     try:
         yield Repairs(blobs, jobs, throttle, switch)
     finally:
+        await scans.close()
         await reports.close()
 
 
-async def _hasten() -> None:
-    """A store is back: what failed without it is tried again."""
-    await in_thread(repair.hasten)
+def _store_scans(engine: Engine, reports: RepairQueue, passes: PassKeeper) -> StoreScans:
+    rows = HealingRows(engine.metadata.pool)
+
+    async def scan(store: int, progress: Progress) -> None:
+        await LossSearch(engine.transport, rows, reports, passes.monotonic, only_store=store).run(progress)
+
+    return StoreScans(scan, passes)
 
 
 def _rebalance(options: Options, engine: Engine, throttle: Throttle, passes: PassKeeper) -> Rebalance:

@@ -12,11 +12,15 @@ import time
 from collections.abc import Mapping, Sequence
 
 from anvil_site.child_process import before_exec
+from anvil_site.process_statistics import zombie_status
 
 _FIRST_BACKOFF_SECONDS = 0.1
 _LONGEST_BACKOFF_SECONDS = 10.0
 _HEALTHY_AFTER_SECONDS = 60.0
 """A child that lived so long starts with the first back-off again."""
+_WAIT_STEP_SECONDS = 0.02
+_THREADS_END_SECONDS = 1.0
+"""How long the other threads of a child may take to follow its main thread."""
 
 
 class Child:
@@ -75,7 +79,7 @@ class Child:
 
     def exited(self) -> int | None:
         """The exit status of a child that has just ended, once; schedules its restart."""
-        if self._process is None or (status := self._process.poll()) is None:
+        if self._process is None or (status := _exit_status(self._process)) is None:
             return None
         self._process = None
         self.ready = False
@@ -91,11 +95,27 @@ class Child:
             self._process.send_signal(sign)
 
     def wait(self) -> None:
-        if self._process is not None:
-            self._process.wait()
-            self._process = None
+        while self._process is not None and _exit_status(self._process) is None:
+            time.sleep(_WAIT_STEP_SECONDS)
+        self._process = None
 
     def close_pipe(self) -> None:
         if self.ready_fd is not None:
             os.close(self.ready_fd)
             self.ready_fd = None
+
+
+def _exit_status(process: subprocess.Popen[bytes]) -> int | None:
+    """Return the exit status, or None while the process runs.
+
+    A process cannot be reaped while one of its threads waits in the kernel for a drive that hangs. It runs no code
+    any more once its main thread has ended, so it counts as exited; `subprocess` reaps it later.
+    """
+    if (status := process.poll()) is not None:
+        return status
+    if (status := zombie_status(process.pid)) is None:
+        return None
+    try:
+        return process.wait(_THREADS_END_SECONDS)
+    except subprocess.TimeoutExpired:
+        return status

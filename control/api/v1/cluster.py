@@ -15,6 +15,7 @@ from control.deployment import installed
 from control.management.cluster_rows import cluster_document, pause_row
 from control.services import cluster_status
 from control.services.repair import healing_pause
+from control.services.topology.lost_stores import REASONS
 
 
 class ClusterNodeSerializer(serializers.Serializer[Any]):
@@ -89,6 +90,33 @@ class UnusualStoresSerializer(serializers.Serializer[Any]):
     read_only = serializers.ListField(child=serializers.IntegerField())  # type: ignore[assignment]  # not the option
 
 
+class LostStoreSerializer(serializers.Serializer[Any]):
+    number = serializers.IntegerField()
+    node = serializers.CharField(help_text="The host name.")
+    node_id = serializers.CharField()
+    path = serializers.CharField(allow_null=True, help_text="null: its node has not reported it.")
+    reason = serializers.CharField(help_text=f"One of {', '.join(REASONS)}.")
+    detail = serializers.CharField()
+    advice = serializers.CharField()
+
+
+class DatabaseMirrorSerializer(serializers.Serializer[Any]):
+    path = serializers.CharField(help_text="The storage path that holds the mirror.")
+    state = serializers.CharField(help_text="current (it holds every acknowledged write), building or behind.")
+    size_bytes = serializers.IntegerField()
+
+
+class EmbeddedDatabaseSerializer(serializers.Serializer[Any]):
+    path = serializers.CharField(help_text="The storage path that holds the database.")
+    wanted_mirrors = serializers.IntegerField()
+    current_mirrors = serializers.IntegerField()
+    mirrors = DatabaseMirrorSerializer(many=True)
+    problems = serializers.ListField(child=serializers.CharField(), help_text="These are also among the troubles.")
+    notices = serializers.ListField(
+        child=serializers.CharField(), help_text="What needs a decision but reduces no redundancy."
+    )
+
+
 class ClusterStatusSerializer(serializers.Serializer[Any]):
     well = serializers.BooleanField()
     troubles = serializers.ListField(child=serializers.CharField())
@@ -97,6 +125,8 @@ class ClusterStatusSerializer(serializers.Serializer[Any]):
     healing = HealingSerializer()
     stores = UnusualStoresSerializer()
     nodes = ClusterNodeSerializer(many=True)
+    lost_stores = LostStoreSerializer(many=True)
+    database = EmbeddedDatabaseSerializer(allow_null=True, help_text="null: the node has no embedded database.")
 
 
 class PauseSerializer(serializers.Serializer[Any]):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cached_property
 from typing import Any
 
 from drf_spectacular.utils import extend_schema
@@ -12,8 +13,10 @@ from rest_framework.response import Response
 
 from control.api.changes import origin_of
 from control.api.strict import StrictFields
+from control.management.store_rows import StoreHealth
 from control.models import Cell, Node, Region, Store
 from control.services.topology import node_life, regions, stores
+from control.services.topology.lost_stores import REASONS
 
 
 class RegionSerializer(StrictFields, serializers.ModelSerializer[Region]):
@@ -107,16 +110,40 @@ class NodeViewSet(viewsets.ReadOnlyModelViewSet[Node]):
 class StoreSerializer(StrictFields, serializers.ModelSerializer[Store]):
     region = serializers.SlugRelatedField[Region](slug_field="name", read_only=True)
     node = serializers.SlugRelatedField[Node](slug_field="node_id", read_only=True)
+    path = serializers.SerializerMethodField(help_text="Its storage path; null: its node has not reported it.")
+    health = serializers.SerializerMethodField(
+        help_text=f"ok, or why the store is lost: {', '.join(REASONS)}; null: it was removed."
+    )
+    problem = serializers.SerializerMethodField(help_text="Of a lost store: what is wrong and what to do.")
+    database = serializers.SerializerMethodField(
+        help_text="What it holds of the embedded database: primary, current mirror, building mirror or behind mirror."
+    )
 
     class Meta:
         model = Store
         fields = [
             "id", "store_id", "number", "region", "node", "weight", "fixed_weight", "capacity_bytes", "read_only",
-            "state", "last_seen_at", "created_at",
+            "state", "last_seen_at", "created_at", "path", "health", "problem", "database",
         ]  # fmt: skip
         read_only_fields = [
             "store_id", "number", "weight", "capacity_bytes", "state", "last_seen_at", "created_at",
         ]  # fmt: skip
+
+    @cached_property
+    def _health(self) -> StoreHealth:
+        return StoreHealth()
+
+    def get_path(self, store: Store) -> str | None:
+        return store.path or None
+
+    def get_health(self, store: Store) -> str | None:
+        return self._health.state(store)
+
+    def get_problem(self, store: Store) -> str | None:
+        return self._health.problem(store)
+
+    def get_database(self, store: Store) -> str | None:
+        return self._health.database_role(store)
 
 
 class StoreViewSet(mixins.UpdateModelMixin, viewsets.ReadOnlyModelViewSet[Store]):

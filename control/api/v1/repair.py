@@ -33,7 +33,8 @@ class PassSerializer(serializers.Serializer[Any]):
 class StoreRepairSerializer(serializers.Serializer[Any]):
     number = serializers.IntegerField()
     node = serializers.CharField()
-    state = serializers.CharField(help_text="active, leaving, or away: unreachable for some minutes.")
+    path = serializers.CharField(allow_null=True, help_text="null: its node has not reported it.")
+    state = serializers.CharField(help_text="active, leaving, or away: lost, and its shards cannot be read.")
     read_only = serializers.BooleanField()  # type: ignore[assignment]  # a field of this name, not the option
     last_seen = serializers.DateTimeField(allow_null=True)
     capacity_bytes = serializers.IntegerField()

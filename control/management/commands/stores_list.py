@@ -5,21 +5,31 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
-from control.management.output import ControlCommand
+from control.management.output import ControlCommand, printable
 
 
 class Command(ControlCommand):
-    help = "List the stores with their state and when each was last healthy."
+    help = (
+        "List the stores with their path, state and health (ok, or why the store is lost), and whether they hold the "
+        "embedded database or one of its mirrors."
+    )
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--region", help="only this region's")
 
     def run(self, **options: Any) -> None:
         from control.management.rows import STORE_COLUMNS, store_row
+        from control.management.store_rows import StoreHealth
         from control.models import Store
         from control.services.lookup import region_named
 
         stores = Store.objects.select_related("region", "node").order_by("region__name", "number")
         if options["region"] is not None:
             stores = stores.filter(region=region_named(options["region"]))
-        self.list([store_row(store) for store in stores], columns=STORE_COLUMNS)
+        health = StoreHealth()
+        rows = [store_row(store, health) for store in stores]
+        self.list(rows, columns=STORE_COLUMNS)
+        if options["format"] == "table":
+            for row in rows:
+                if row["problem"]:
+                    self.stderr.write(printable(row["problem"]))

@@ -15,7 +15,7 @@ from django.db.models import Count, Min, Q
 from control.models import Store
 from control.services.repair import healing_pause, repair, repair_rate
 from control.services.repair.healing_pause import Pause
-from control.services.topology.lost_stores import lost_stores
+from control.services.topology.lost_stores import LostStore, find_lost
 from dataplane.contracts import StoreState
 from dataplane.jobs.measure_stores import FULL_BYTES
 from dataplane.jobs.redundancy.repair_plan import Unmet
@@ -59,7 +59,7 @@ class StoreStatus:
     number: int
     node: str
     state: str
-    """`active`, `leaving`, `removed`; `away` where its node is gone, or nobody has seen it work for some minutes."""
+    """`active`, `leaving`, `removed`; `away` if it is lost and its shards cannot be read."""
     read_only: bool
     last_seen: datetime | None
     capacity_bytes: int
@@ -69,11 +69,13 @@ class StoreStatus:
     found_corrupt: int
     scrub: Pass
     orphans: Pass
+    path: str = ""
+    lost: LostStore | None = None
 
     @property
     def is_full(self) -> bool:
         """It should take new shards, and has no space for them."""
-        takes = self.state == StoreState.ACTIVE and not self.read_only
+        takes = self.state == StoreState.ACTIVE and not self.read_only and self.lost is None
         return takes and self.free_bytes is not None and self.free_bytes < FULL_BYTES
 
     @property
@@ -165,6 +167,11 @@ class RepairStatus:
         return [store for store in self.stores if store.state == "away"]
 
     @property
+    def lost(self) -> Sequence[LostStore]:
+        """Return the stores that are away, and those whose drive has become read-only."""
+        return [store.lost for store in self.stores if store.lost is not None]
+
+    @property
     def full(self) -> Sequence[StoreStatus]:
         return [store for store in self.stores if store.is_full]
 
@@ -192,14 +199,7 @@ class RepairStatus:
             found.append(Concern(f"{self.pause}.", "To resume: anvil repair resume."))
         if self.unreadable:
             found.append(self.unreadable_concern)
-        found += [
-            Concern(
-                f"Store {store.number} has not been seen since {_when(store.last_seen)}.",
-                "Mount its drive or start its node; if it is lost, replace or remove it (anvil admin stores).",
-                store.number,
-            )
-            for store in self.away
-        ]
+        found += [Concern(store.text, store.advice, store.number) for store in self.lost]
         found += [
             Concern(
                 f"Store {store.number} is full.",
@@ -257,7 +257,7 @@ def status(region: str) -> RepairStatus:
     stores = list(Store.objects.select_related("node").filter(region__name=region).order_by("number"))
     names = [LOSSES, REBALANCE, *(name(store.number) for store in stores for name in (scrub_name, orphans_name))]
     passes = _passes(names, now)
-    losses, lost = passes[LOSSES], lost_stores(region)
+    losses, lost = passes[LOSSES], {each.number: each for each in find_lost(region)}
     return RepairStatus(
         stores=[
             _store_status(
@@ -265,7 +265,7 @@ def status(region: str) -> RepairStatus:
                 losses,
                 passes[scrub_name(store.number)],
                 passes[orphans_name(store.number)],
-                away=store.number in lost,
+                lost=lost.get(store.number),
             )
             for store in stores
             if store.state != StoreState.REMOVED
@@ -287,9 +287,9 @@ class Glance:
     """Repairs, counted up to `GLANCE_LIMIT`."""
     without_spare: bool
     unreadable: bool
-    away: int
-    """Stores, as the next."""
+    lost: Sequence[LostStore]
     full: int
+    """The number of full stores."""
     paused: bool
     single_store: bool
 
@@ -297,12 +297,14 @@ class Glance:
 def glance(region: str) -> Glance:
     waiting_ones = TaskRow.objects.filter(kind=TaskKind.REPAIR_BLOB)
     errors = waiting_ones.order_by("-dead", "priority").values_list("last_error", flat=True)[:GLANCE_LIMIT]
+    lost = find_lost(region)
     taking = Store.objects.filter(region__name=region, state=StoreState.ACTIVE, read_only=False)
+    taking = taking.exclude(number__in=[store.number for store in lost])
     return Glance(
         waiting=len(errors),
         without_spare=waiting_ones.filter(dead=False, priority__lte=0).exists(),
         unreadable=any(Unmet.TOO_FEW_GOOD in (error or "") for error in errors),
-        away=len(lost_stores(region)),
+        lost=lost,
         full=taking.filter(last_seen_at__isnull=False, free_bytes__lt=FULL_BYTES).count(),
         paused=healing_pause.current(region) is not None,
         single_store=Store.objects.filter(region__name=region).exclude(state=StoreState.REMOVED).count() == 1,
@@ -342,8 +344,8 @@ def _share(counts: Mapping[str, int], before: Mapping[str, int]) -> float | None
     return None
 
 
-def _store_status(store: Store, losses: Pass, scrub: Pass, orphans: Pass, *, away: bool) -> StoreStatus:
-    seen = store.last_seen_at
+def _store_status(store: Store, losses: Pass, scrub: Pass, orphans: Pass, *, lost: LostStore | None) -> StoreStatus:
+    seen, away = store.last_seen_at, lost is not None and not lost.is_readable
     return StoreStatus(
         number=store.number,
         node=store.node.hostname or store.node.node_id,
@@ -356,6 +358,8 @@ def _store_status(store: Store, losses: Pass, scrub: Pass, orphans: Pass, *, awa
         found_corrupt=max(losses.count(f"{store.number}/corrupt"), scrub.count("corrupt")),
         scrub=scrub,
         orphans=orphans,
+        path=store.path,
+        lost=lost,
     )
 
 
@@ -399,7 +403,3 @@ def _failing() -> list[FailingTask]:
 
 def _time(seconds: float | None) -> datetime | None:
     return None if seconds is None else datetime.fromtimestamp(seconds, UTC)
-
-
-def _when(moment: datetime | None) -> str:
-    return "it was registered" if moment is None else moment.astimezone(UTC).strftime("%Y-%m-%d %H:%M UTC")

@@ -1,34 +1,120 @@
-"""Which stores of the region cannot be reached now: their node is gone, or has not seen them work for some minutes.
+"""Finds the stores that are lost: their node reports a fault, is down, or has not seen them work for some minutes.
 
-Must not know: what lies on them.
+This module knows nothing of what the stores hold.
 """
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
+from typing import Final
 
-from control.deployment import installed
+from control.deployment import installed_if_any
 from control.models import Store
 from control.services.topology.nodes import AWAY_SECONDS
 from dataplane.contracts import StoreState
+from dataplane.shards.store_health import FaultReason
 
-if TYPE_CHECKING:
-    from gossip.view import View
+HEALTHY: Final = "ok"
+NODE_DOWN: Final = "node_down"
+UNSEEN: Final = "unseen"
+REASONS: Final = (*(reason.value for reason in FaultReason), NODE_DOWN, UNSEEN)
+
+_REPLACE = "If the drive has failed, mount an empty one at this path, or remove the store (anvil admin stores remove)."
+_ADVICE: Final[dict[str, str]] = {
+    FaultReason.MISSING: "Mount its drive. If the drive has failed, create the directory on a new one and run "
+    "`anvil admin stores replace` with this path.",
+    FaultReason.EMPTY: "Mount its drive. If the drive is new, run `anvil admin stores replace` with this path.",
+    FaultReason.FOREIGN: "Mount the right drive at this path, and keep the other one as it is.",
+    FaultReason.DAMAGED: f"Check its file system. {_REPLACE}",
+    FaultReason.READ_ONLY: f"Check the kernel log, repair the file system and mount it read-write. {_REPLACE}",
+    FaultReason.IO_ERROR: f"Check the kernel log and the directory's permissions. {_REPLACE}",
+    FaultReason.HANGING: f"Check the kernel log, and thaw the file system if it is frozen. {_REPLACE}",
+    FaultReason.DETACHED: "Mount its drive, list it in STORAGE_PATH and restart the node, or remove the store "
+    "(anvil admin stores remove).",
+}
+_GENERAL_ADVICE = "Mount its drive or start its node; if it is lost, replace or remove it (anvil admin stores)."
+
+
+@dataclass(frozen=True, slots=True)
+class LostStore:
+    number: int
+    node: str
+    """The host name, or the id if the node has none."""
+    node_id: str
+    path: str
+    """Empty if its node runs a version that does not report paths."""
+    reason: str
+    """One of `REASONS`, unless a later version reported it."""
+    detail: str
+
+    @property
+    def is_readable(self) -> bool:
+        """Return whether its shards can still be read, so that no object is degraded by it."""
+        return self.reason == FaultReason.READ_ONLY
+
+    @property
+    def text(self) -> str:
+        where = f" at {self.path}" if self.path else ""
+        return f"Store {self.number}{where} on the node {self.node} is lost: {self.detail}."
+
+    @property
+    def advice(self) -> str:
+        return _ADVICE.get(self.reason, _GENERAL_ADVICE)
+
+    @property
+    def message(self) -> str:
+        return f"{self.text} {self.advice}"
+
+
+def find_lost(region: str) -> list[LostStore]:
+    """Return the lost stores of the region by number, without those that were removed."""
+    rows = Store.objects.select_related("node").filter(region__name=region).order_by("number")
+    down = down_nodes()
+    return [lost for row in rows if (lost := loss_of(row, down)) is not None]
 
 
 def lost_stores(region: str) -> frozenset[int]:
-    """By number. A dead node is known within seconds; one that is suspected may still answer."""
-    rows = Store.objects.select_related("node").filter(region__name=region).exclude(state=StoreState.REMOVED)
-    gone, now = _gone_nodes(installed().members()), datetime.now(UTC)
-    return frozenset(store.number for store in rows if store.node.node_id in gone or is_away(store, now))
+    """Return the numbers of the stores whose shards cannot be read."""
+    return frozenset(lost.number for lost in find_lost(region) if not lost.is_readable)
 
 
-def is_away(store: Store, now: datetime) -> bool:
-    return (now - (store.last_seen_at or store.created_at)).total_seconds() > AWAY_SECONDS
-
-
-def _gone_nodes(view: View | None) -> frozenset[str]:
+def down_nodes() -> frozenset[str]:
+    """Return the ids of the nodes that this one cannot reach. A suspected node may still answer."""
+    deployment = installed_if_any()
+    view = deployment.members() if deployment is not None else None
     if view is None:
         return frozenset()
     return frozenset((*view.apart, *(member.node_id for member in view.members if not member.is_present)))
+
+
+def loss_of(store: Store, down: frozenset[str]) -> LostStore | None:
+    """Return why the store is lost, or None if it works or was removed. `down` comes from `down_nodes`."""
+    if store.state == StoreState.REMOVED:
+        return None
+    if store.node.node_id in down:
+        return lost_store(store, NODE_DOWN, "its node is down or unreachable")
+    recorded = recorded_loss(store)
+    if recorded is not None and not recorded.is_readable:
+        return recorded
+    seen = store.last_seen_at
+    if (datetime.now(UTC) - (seen or store.created_at)).total_seconds() > AWAY_SECONDS:
+        since = "it was registered" if seen is None else seen.astimezone(UTC).strftime("%Y-%m-%d %H:%M UTC")
+        return lost_store(store, UNSEEN, f"it has not been seen since {since}")
+    return recorded
+
+
+def recorded_loss(store: Store) -> LostStore | None:
+    """Return the fault that the store's node reports, if any."""
+    reported, seen = store.fault_reported_at, store.last_seen_at
+    if not store.fault or reported is None:
+        return None
+    # A node that was rolled back to a version without these reports would never clear the last one.
+    if seen is not None and reported < store.node.started_at < seen:
+        return None
+    return lost_store(store, store.fault, store.fault_detail)
+
+
+def lost_store(store: Store, reason: str, detail: str) -> LostStore:
+    node = store.node
+    return LostStore(store.number, node.hostname or node.node_id, node.node_id, store.path, reason, detail)

@@ -69,7 +69,10 @@ class RepairBlob:
         throttle: Throttle,
         *,
         bytes_per_second: float,
+        on_missing: Callable[[int], None] = lambda _store: None,
     ) -> None:
+        """`on_missing` gets the number of each store that turns out to lack a shard that it once had."""
+        self._on_missing = on_missing
         self._rows = rows
         self._transport = transport
         self._conditions = conditions
@@ -91,12 +94,17 @@ class RepairBlob:
     async def run(self, payload: Payload) -> None:
         """`payload`: {"blob_id": ..., "shards": {"<index>": "<reason>"}}. Raises `RepairIncomplete`."""
         blob_id, suspects = UUID(payload["blob_id"]), _named(payload.get("shards"))
+        unwritten = _unwritten(payload.get("shards"))
         for _ in range(MAX_ROUNDS):
             blob = await self._rows.living_blob(blob_id)
             if blob is None:
                 return
             one_round = _Round(self, blob, suspects)
-            await one_round.run()
+            try:
+                await one_round.run()
+            finally:
+                for index in one_round.missing - unwritten:
+                    self._on_missing(blob.stores[index])
             if not one_round.again:
                 one_round.finish()
                 return
@@ -133,6 +141,11 @@ class _Round:
         self.met: set[int] = set()
         """Shards that turned out bad while others were rebuilt from them."""
         self.again = False
+
+    @property
+    def missing(self) -> set[int]:
+        """Return the shards that are not on their store although the store answers."""
+        return {index for index, finding in self._found.items() if finding.state is ShardState.MISSING}
 
     async def run(self) -> None:
         await self._look()
@@ -257,6 +270,13 @@ class _Round:
 
 def _with(stores: Sequence[int], changed: Mapping[int, int]) -> tuple[int, ...]:
     return tuple(changed.get(index, number) for index, number in enumerate(stores))
+
+
+def _unwritten(shards: object) -> frozenset[int]:
+    """Return the shards that a write left out. Their absence says nothing about the other shards of the store."""
+    if not isinstance(shards, Mapping):
+        return frozenset()
+    return frozenset(int(index) for index, reason in shards.items() if reason == RepairReason.OWED)
 
 
 def _named(shards: object) -> frozenset[int]:

@@ -80,7 +80,6 @@ class LossSweep:
         self._reports = reports
         self._passes = passes
         self._interval_seconds = interval_seconds
-        self._away: dict[int, float] = {}
         self._told: set[tuple[int, str]] = set()
 
     def periodic_job(self) -> PeriodicJob:
@@ -98,7 +97,8 @@ class LossSweep:
                 # The stores are others than those that were looked at so far.
                 progress.state.place, progress.state.counts = "", {}
                 progress.state.about |= marks
-            return await self._work(progress)
+            await LossSearch(self._transport, self._rows, self._reports, self._passes.monotonic).run(progress)
+            return AGAIN_SECONDS if any("/" in name for name in progress.state.counts) else None
 
         self._tell(await self._passes.run(LOSSES, work, due=due))
 
@@ -117,20 +117,43 @@ class LossSweep:
         for state_name, number in states.items():
             metrics.SHARDS.labels(state_name).set(number)
 
-    async def _work(self, progress: Progress) -> float | None:
-        self._away.clear()
+
+class LossSearch:
+    """One search for the shards that rows name: on all stores, or on `only_store`."""
+
+    def __init__(
+        self,
+        transport: ShardTransport,
+        rows: LossRows,
+        reports: Reports,
+        monotonic: Callable[[], float],
+        *,
+        only_store: int | None = None,
+    ) -> None:
+        self._transport = transport
+        self._rows = rows
+        self._reports = reports
+        self._monotonic = monotonic
+        self._only_store = only_store
+        self._away: dict[int, float] = {}
+
+    async def run(self, progress: Progress) -> None:
+        """Continue the search from the place in `progress` to the last blob."""
         place = progress.state.place
         after = UUID(place) if place else None
         while page := await self._rows.page(after, BLOBS_AT_ONCE):
             await self._look_at(progress, [known for known in page if known.refs > 0])
-            await self._delete_again(progress, [known.blob.id for known in page if known.refs == 0])
+            if self._only_store is None:
+                await self._delete_again(progress, [known.blob.id for known in page if known.refs == 0])
             after = page[-1].blob.id
             await progress.reached(str(after))
-        return AGAIN_SECONDS if any("/" in name for name in progress.state.counts) else None
 
     async def _look_at(self, progress: Progress, page: Sequence[KnownBlob]) -> None:
         names = [
-            (known.blob.shards_id, index, store) for known in page for index, store in enumerate(known.blob.stores)
+            (known.blob.shards_id, index, store)
+            for known in page
+            for index, store in enumerate(known.blob.stores)
+            if self._only_store in (None, store)
         ]
         found = await self._states(page, names)
         bad = [name for name in names if found[name] in REASONS]
@@ -154,20 +177,20 @@ class LossSweep:
             await self._wait_for_room()
 
     async def _wait_for_room(self) -> None:
-        give_up_at = self._passes.monotonic() + ROOM_WAIT_SECONDS
+        give_up_at = self._monotonic() + ROOM_WAIT_SECONDS
         while await self._rows.waiting_repairs(MAX_WAITING_REPAIRS) >= MAX_WAITING_REPAIRS:
-            if self._passes.monotonic() >= give_up_at:
+            if self._monotonic() >= give_up_at:
                 return
             await asyncio.sleep(ROOM_LOOK_SECONDS)
 
     async def _states(self, page: Sequence[KnownBlob], names: Sequence[ShardName]) -> dict[ShardName, ShardState]:
-        clock = self._passes.monotonic()
+        clock = self._monotonic()
         asked = [name for name in names if self._away.get(name[2], clock) <= clock]
         states = dict.fromkeys(names, ShardState.UNREACHABLE)
         whole = {known.blob.shards_id: Stripes.of(known.blob).shard_bytes for known in page}
         for name, length in zip(asked, await self._transport.lengths(asked), strict=True):
             if isinstance(length, StoreFailed):
-                self._away[name[2]] = self._passes.monotonic() + AWAY_SECONDS
+                self._away[name[2]] = self._monotonic() + AWAY_SECONDS
             if isinstance(length, ShardFailure):
                 states[name] = state_of(length)
             else:

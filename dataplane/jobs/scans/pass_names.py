@@ -12,6 +12,10 @@ REMOVE_ORPHANS: Final = "remove_orphans"
 """An option of the pass over orphans."""
 
 
+def store_losses_name(store: int) -> str:
+    return f"losses/{store}"
+
+
 def scrub_name(store: int) -> str:
     return f"scrub/{store}"
 

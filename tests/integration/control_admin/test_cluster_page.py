@@ -83,7 +83,7 @@ def test_degraded_objects_and_full_stores_are_seen_at_once(client: Client, url: 
     shown = client.get(url).content.decode()
     assert "2 objects or parts are degraded; 2 of them have no redundancy left" in shown
     assert "Store 5 is full." in shown
-    assert "1 store is full. 1 store is away." in client.get(reverse("admin:index")).content.decode()
+    assert "1 store is full. 1 store is lost." in client.get(reverse("admin:index")).content.decode()
 
 
 def test_a_shared_drive_counts_once(client: Client, url: str) -> None:

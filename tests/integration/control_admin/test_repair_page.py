@@ -66,7 +66,7 @@ def test_headline_says_the_worst(client: Client, viewer_client: Client, url: str
     assert "Needs attention" not in text_of(client, url)
     Store.objects.update(last_seen_at=now() - timedelta(hours=1))
     assert "unreachable" in text_of(client, url)
-    assert "Store 4 has not been seen since" in text_of(client, url)
+    assert "is lost: it has not been seen since" in text_of(client, url)
     TaskRow.objects.create(kind="RepairBlob", key="a", payload={}, priority=1)
     assert "1 object or part waits for repair" in text_of(client, url)
     TaskRow.objects.create(kind="RepairBlob", key="b", payload={}, priority=0, last_error="<b>no room</b>")
@@ -84,7 +84,7 @@ def test_first_page_leads_to_it(client: Client, url: str) -> None:
     assert "1 object or part waits for repair" in shown
     assert f'href="{url}"' in shown
     Store.objects.filter(number=4).update(last_seen_at=now() - timedelta(hours=1))
-    assert "1 store is away" in text_of(client, reverse("admin:index"))
+    assert "1 store is lost" in text_of(client, reverse("admin:index"))
 
 
 def test_a_single_store_is_not_shown_as_safe(client: Client, url: str, second_store: Store) -> None:

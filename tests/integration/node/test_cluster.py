@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import random
+import socket
 from collections.abc import Callable, Mapping
+from pathlib import Path
 from typing import Any
 
 import boto3
@@ -144,3 +146,25 @@ def test_objects_lie_on_three_nodes_and_outlive_one(start_member: StartMember) -
     for client in clients:
         for key, data in kept.items():
             assert client.get_object(Bucket="bucket", Key=key)["Body"].read() == data, key
+
+
+def test_another_node_names_a_lost_drive(start_member: StartMember, tmp_path: Path) -> None:
+    first = start_member("a")
+    first.wait_ready()
+    drive = tmp_path / "b2"
+    second = start_member("b", (first,), STORAGE_PATH=f"{tmp_path / 'b'},{drive}")
+    second.wait_ready()
+    series = f'anvil_store_lost{{node="{socket.gethostname()}",path="{drive}",reason="missing",store="3"}}'.encode()
+
+    def lost_stores() -> list[tuple[str, str]]:
+        shown = json.loads(first.command("cluster", "status", "--format", "json", check=False).stdout)
+        return [(lost["node_id"], lost["path"]) for lost in shown["lost_stores"]]
+
+    away = drive.rename(tmp_path / "away")
+    wait_until(lambda: series + b" 1.0" in first.get("/metrics")[1], "the other node's metrics name it")
+    assert lost_stores() == [(second.description["node_id"], str(drive))]
+    verified = first.command("verify", check=False)
+    assert (verified.returncode, str(drive) in verified.stdout) == (1, True)
+    away.rename(drive)
+    wait_until(lambda: series + b" 0.0" in first.get("/metrics")[1], "it is back")
+    assert lost_stores() == []

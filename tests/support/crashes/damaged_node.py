@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import json
 import os
 import random
 import signal
@@ -160,6 +161,11 @@ class DamagedNode:
         assert done.returncode in (0, 1), done.stderr
         assert "Traceback" not in done.stderr
         return done.returncode
+
+    def verified(self, *arguments: str) -> dict[str, Any]:
+        """Return the report of `anvil verify`."""
+        report: dict[str, Any] = json.loads(self.command("verify", "--format", "json", *arguments).stdout)
+        return report
 
     def repair(self, *arguments: str) -> None:
         done = self.command("repair", "run", "--wait", *arguments)

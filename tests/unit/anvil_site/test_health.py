@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import json
+import shutil
+import threading
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -21,6 +23,7 @@ from anvil_site.health import (
     members_check,
     storage_check,
 )
+from tests.support.lost_drives import hanging, make_store
 from tests.support.postgres import Databases
 
 
@@ -148,13 +151,24 @@ async def test_the_database_check(databases: Databases) -> None:
 
 
 async def test_the_storage_check(tmp_path: Path) -> None:
-    good, bad = tmp_path / "good", tmp_path / "bad"
-    good.mkdir()
+    good, bad = make_store(tmp_path, 1), make_store(tmp_path, 2)
+    shutil.rmtree(bad.path)
     assert await storage_check([good])() == "1 of 1 stores writable"
-    assert "1 of 2 stores writable; not" in await storage_check([good, bad])()
+    assert f"1 of 2 stores writable; not {bad.path}: the directory does not" in await storage_check([good, bad])()
     with pytest.raises(CheckFailed, match="no store is writable"):
         await storage_check([bad])()
-    assert list(good.iterdir()) == []
+
+
+@pytest.mark.slow
+async def test_a_hanging_drive_neither_fails_readiness_nor_piles_up_threads(tmp_path: Path) -> None:
+    good, bad = make_store(tmp_path, 1), make_store(tmp_path, 902)
+    readiness = Readiness({"storage": storage_check([good, bad])}, keep_seconds=-1)
+    with hanging(bad):
+        for _ in range(20):
+            result = (await readiness.results())["storage"]
+            assert result.ok
+            assert f"{bad.path}: its drive did not answer" in result.detail
+        assert sum(thread.name == "probe-902" for thread in threading.enumerate()) == 1
 
 
 async def test_the_members_check() -> None:

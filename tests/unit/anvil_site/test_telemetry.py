@@ -11,6 +11,7 @@ from pathlib import Path
 from prometheus_client import CollectorRegistry
 
 from anvil_site import __version__
+from anvil_site.databases.mirrors.status import DatabaseStatus, MirrorStatus
 from anvil_site.process_statistics import age_seconds, node_processes
 from anvil_site.telemetry import DIRECTORY_VARIABLE, NODE_METRICS, NodeCollector, forget_process, prepare_directory
 from anvil_site.usage_table import BucketFigures, TenantFigures, UsageTable, write_table
@@ -43,7 +44,9 @@ from pathlib import Path
 from anvil_site.telemetry import DIRECTORY_VARIABLE, Exposition
 async def pages():
     directory = Path(os.environ[DIRECTORY_VARIABLE])
-    exposition = Exposition(region="mars", supervisor_pid=os.getpid(), directory=directory, members=dict)
+    exposition = Exposition(
+        region="mars", supervisor_pid=os.getpid(), directory=directory, members=dict, database=lambda: None
+    )
     pages = await asyncio.gather(exposition.page(), exposition.page())
     assert pages[0] is pages[1]
     return pages[0]
@@ -93,11 +96,29 @@ def test_gauges_of_a_dead_process_no_longer_count(tmp_path: Path) -> None:
     assert "anvil_s3_received_bytes_total 5.0" in page
 
 
+DATABASE = DatabaseStatus(
+    "/d1", 2, (MirrorStatus("/d2", "current", 1), MirrorStatus("/d3", "behind", 1)), ("A mirror is behind.",)
+)
+
+
+def test_mirrors_are_counted_by_state(tmp_path: Path) -> None:
+    value = node_registry(tmp_path).get_sample_value
+    states = {state: value("anvil_database_mirrors", {"state": state}) for state in ("current", "building", "behind")}
+    assert states == {"current": 1, "building": 0, "behind": 1}
+    assert (value("anvil_database_mirrors_wanted"), value("anvil_database_problems")) == (2, 1)
+
+
 def node_registry(directory: Path) -> CollectorRegistry:
     registry = CollectorRegistry()
     members = {"alive": 3, "left": 1}
     registry.register(
-        NodeCollector(region="mars", supervisor_pid=os.getpid(), directory=directory, members=lambda: members)
+        NodeCollector(
+            region="mars",
+            supervisor_pid=os.getpid(),
+            directory=directory,
+            members=lambda: members,
+            database=lambda: DATABASE,
+        )
     )
     return registry
 

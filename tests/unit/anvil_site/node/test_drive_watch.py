@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+import shutil
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import pytest
@@ -12,44 +13,60 @@ from anvil_site.layout import Layout
 from anvil_site.node.drives import drive_replacement
 from anvil_site.node.drives.drive_watch import DriveWatch
 from dataplane.contracts import StoreRecord
-from dataplane.jobs.redundancy.throttle import Throttle
-from dataplane.jobs.scans.store_passes import SweptStore
-from dataplane.shards.files import StoreDirectory
-from dataplane.shards.identity import prepare_store, read_identity
-from dataplane.transport.quiet_lane import QuietLane
+from dataplane.shards.identity import read_identity
+from dataplane.shards.store_health import StoreFault
+from tests.support.lost_drives import make_store
 
 
 class Watched:
+    """Two stores, their watch, and what it has reported."""
+
     def __init__(self, root: Path) -> None:
         self.layout = Layout(root / "root")
         self.layout.node.mkdir(parents=True)
-        self.paths = [root / f"d{number}" for number in (1, 2)]
-        self.records = [
-            StoreRecord(number, prepare_store(path).id, "node", str(path)) for number, path in enumerate(self.paths, 1)
-        ]
-        self.swept = [
-            SweptStore(StoreDirectory(record.number, Path(record.path), record.id), QuietLane("quiet"), Throttle(1.0))
-            for record in self.records
-        ]
+        self.records = [make_store(root, number) for number in (1, 2)]
+        self.paths = [Path(record.path) for record in self.records]
+        self.reports: list[dict[int, str]] = []
         self.replaced: list[int] = []
+        self.to_scan: list[int] = []
         self.backs = 0
-        self.watch = DriveWatch(
-            self.records, self.swept, self.layout, on_replaced=self._on_replaced, on_back=self._on_back
-        )
+        self.database_is_down = False
+        self.watch = DriveWatch(self.records, self.layout, self)
 
-    async def _on_replaced(self, store: StoreRecord) -> None:
+    async def faults_changed(self, faults: Mapping[int, StoreFault]) -> None:
+        if self.database_is_down:
+            raise ConnectionError("the database is down")
+        self.reports.append({number: fault.reason for number, fault in faults.items()})
+
+    async def adopted(self, store: StoreRecord) -> None:
         self.replaced.append(store.number)
 
-    async def _on_back(self) -> None:
+    async def returned(self, possibly_empty: Sequence[int]) -> None:
         self.backs += 1
+        self.to_scan += possibly_empty
 
 
 @pytest.fixture
-def watched(tmp_path: Path) -> Iterator[Watched]:
-    made = Watched(tmp_path)
-    yield made
-    for store in made.swept:
-        store.lane.close()
+def watched(tmp_path: Path) -> Watched:
+    return Watched(tmp_path)
+
+
+async def test_a_report_that_failed_is_repeated(watched: Watched) -> None:
+    shutil.rmtree(watched.paths[1])
+    watched.database_is_down = True
+    with pytest.raises(ConnectionError):
+        await watched.watch.run()
+    watched.database_is_down = False
+    await watched.watch.run()
+    assert watched.reports == [{2: "missing"}]
+
+
+async def test_a_removed_shards_directory_is_recreated_and_scanned(watched: Watched) -> None:
+    shutil.rmtree(watched.paths[1] / "shards")
+    await watched.watch.run()
+    await watched.watch.run()
+    assert watched.reports == [{2: "damaged"}, {}]
+    assert watched.to_scan == [2]
 
 
 async def test_a_store_that_is_back_is_told_once(watched: Watched) -> None:
@@ -67,6 +84,7 @@ async def test_a_store_that_is_back_is_told_once(watched: Watched) -> None:
     await watched.watch.run()
     assert watched.backs == 2
     assert watched.replaced == []
+    assert watched.reports == [{}, {2: "missing"}, {}], "only changes are reported"
 
 
 async def test_an_empty_drive_is_taken_where_one_was_mounted(watched: Watched, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -77,7 +95,7 @@ async def test_an_empty_drive_is_taken_where_one_was_mounted(watched: Watched, m
         path.rename(path.with_name(f"old {path.name}"))
         path.mkdir()
     await watched.watch.run()
-    assert watched.replaced == [2]
+    assert watched.replaced == watched.to_scan == [2]
     assert watched.backs == 2
     assert read_identity(watched.paths[1]).id == watched.records[1].id
     assert list(watched.paths[0].iterdir()) == [], "an empty directory may be a drive that is not mounted"

@@ -122,14 +122,12 @@ async def test_stores_are_measured(tmp_path: Path) -> None:
     def value(name: str, store: str) -> float | None:
         return REGISTRY.get_sample_value(name, {"store": store})
 
-    assert (value("anvil_store_up", "1"), value("anvil_store_up", "2")) == (1, 1)
     total, free = value("anvil_store_capacity_bytes", "1"), value("anvil_store_free_bytes", "1")
     assert total is not None
     assert free is not None
     assert 0 < free <= total
     shutil.rmtree(stores.paths[1])
     await job.run()
-    assert (value("anvil_store_up", "1"), value("anvil_store_up", "2")) == (1, 0)
     assert value("anvil_store_free_bytes", "2") == 0
     stores.transport.close()
 

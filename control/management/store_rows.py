@@ -1,0 +1,75 @@
+"""What commands and the REST API say of a store's health and of the embedded database."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from control.deployment import installed_if_any
+from control.embedded_database import EmbeddedDatabase
+from control.models import Store
+from control.services.topology.lost_stores import HEALTHY, LostStore, down_nodes, loss_of
+from dataplane.contracts import StoreState
+from dataplane.shards.store_health import FaultReason
+
+
+class StoreHealth:
+    """Describes any number of stores from one look at the cluster's members and at the embedded database."""
+
+    def __init__(self) -> None:
+        deployment = installed_if_any()
+        self._down = down_nodes()
+        self._database = deployment.database() if deployment is not None else None
+
+    def state(self, store: Store) -> str | None:
+        """Return `ok` or the reason why the store is lost, and None for a removed store."""
+        if store.state == StoreState.REMOVED:
+            return None
+        lost = loss_of(store, self._down)
+        return HEALTHY if lost is None else lost.reason
+
+    def problem(self, store: Store) -> str | None:
+        lost = loss_of(store, self._down)
+        return None if lost is None else lost.message
+
+    def database_role(self, store: Store) -> str | None:
+        # A path that now holds another store says nothing about this one.
+        if self._database is None or store.fault == FaultReason.DETACHED:
+            return None
+        if store.path == self._database.path:
+            return "primary"
+        return next((f"{each.state} mirror" for each in self._database.mirrors if each.path == store.path), None)
+
+    def fields(self, store: Store) -> dict[str, Any]:
+        return {
+            "path": store.path or None,
+            "health": self.state(store),
+            "problem": self.problem(store),
+            "database": self.database_role(store),
+        }
+
+
+def lost_store_row(lost: LostStore) -> dict[str, Any]:
+    return {
+        "number": lost.number,
+        "node": lost.node,
+        "node_id": lost.node_id,
+        "path": lost.path or None,
+        "reason": lost.reason,
+        "detail": lost.detail,
+        "advice": lost.advice,
+    }
+
+
+def database_row(database: EmbeddedDatabase | None) -> dict[str, Any] | None:
+    if database is None:
+        return None
+    return {
+        "path": database.path,
+        "wanted_mirrors": database.wanted_mirrors,
+        "current_mirrors": database.current_mirrors,
+        "mirrors": [
+            {"path": mirror.path, "state": mirror.state, "size_bytes": mirror.size_bytes} for mirror in database.mirrors
+        ],
+        "problems": list(database.problems),
+        "notices": list(database.notices),
+    }

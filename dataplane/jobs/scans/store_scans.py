@@ -1,0 +1,113 @@
+"""Scans single stores for missing shards as soon as there is a reason, instead of at the next loss sweep.
+
+Reads never ask for parity shards, so a store that lacks one shard is searched for all that it lacks. The scan goes
+through the transport and therefore runs on whichever node noticed, under a lease for the store. A scan that is
+interrupted continues when the store is next requested; the loss sweep covers it in any case.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+
+from dataplane.jobs.scans.pass_names import LOSSES, store_losses_name
+from dataplane.jobs.scans.passes import PassKeeper, PassState, Progress
+from dataplane.tasks.periodic import say_failure
+from dataplane.tasks.waiting import pause
+
+logger = logging.getLogger(__name__)
+
+MIN_REST_SECONDS = 60.0
+REST_FACTOR = 10.0
+"""A store rests this many times as long as its last scan took, so scans take a bounded share of its time."""
+MAX_REST_SECONDS = 3600.0
+RETRY_SECONDS = 10.0
+"""The wait after a failure, and while another node holds the store's lease."""
+CONCURRENCY = 4
+
+ScanStore = Callable[[int, Progress], Awaitable[None]]
+
+
+def rest_seconds_left(state: PassState, now: float) -> float:
+    """Return how long the next scan of a store must wait. `now` is in Unix seconds."""
+    if state.began is not None or state.last is None:
+        return 0.0
+    rest_seconds = min(MAX_REST_SECONDS, max(MIN_REST_SECONDS, REST_FACTOR * (state.last.ended - state.last.began)))
+    return max(0.0, state.last.ended + rest_seconds - now)
+
+
+class StoreScans:
+    """There is one per steward. It costs nothing while no scan is requested."""
+
+    def __init__(self, scan: ScanStore, passes: PassKeeper, *, retry_seconds: float = RETRY_SECONDS) -> None:
+        self._scan = scan
+        self._passes = passes
+        self._retry_seconds = retry_seconds
+        self._slots = asyncio.Semaphore(CONCURRENCY)
+        self._requested: dict[int, asyncio.Event] = {}
+        """The stores that wait for a scan. The event is set if the scan must not wait for the rate limit."""
+        self._tasks: dict[int, asyncio.Task[None]] = {}
+
+    def request(self, store: int) -> None:
+        """Scan the store as soon as the rate limit allows. This never blocks."""
+        self._requested.setdefault(store, asyncio.Event())
+        if store not in self._tasks:
+            self._tasks[store] = asyncio.create_task(self._serve(store), name=store_losses_name(store))
+
+    def request_now(self, store: int) -> None:
+        """Scan the store regardless of the rate limit, because its drive may have been replaced."""
+        self.request(store)
+        self._requested[store].set()
+
+    async def close(self) -> None:
+        tasks = list(self._tasks.values())
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _serve(self, store: int) -> None:
+        try:
+            while store in self._requested:
+                urgent = self._requested[store]
+                try:
+                    await self._attempt(store, urgent)
+                except Exception as error:
+                    say_failure(logger, "Scan of a store failed", error, store=store)
+                    self._requested.setdefault(store, urgent)
+                    await asyncio.sleep(self._retry_seconds)
+        finally:
+            del self._tasks[store]
+
+    async def _attempt(self, store: int, urgent: asyncio.Event) -> None:
+        name, started = store_losses_name(store), False
+
+        def wait_seconds(state: PassState) -> float:
+            return 0.0 if urgent.is_set() else rest_seconds_left(state, self._passes.now())
+
+        async def work(progress: Progress) -> None:
+            nonlocal started
+            started = True
+            # Requests from now on may concern shards that this scan has passed, so they get another one.
+            del self._requested[store]
+            if urgent.is_set():
+                progress.state.place, progress.state.counts = "", {}
+            await self._scan(store, progress)
+
+        if not urgent.is_set() and await self._is_being_swept(store):
+            if not urgent.is_set():
+                del self._requested[store]
+            return
+        async with self._slots:
+            state = await self._passes.run(name, work, due=lambda state: not wait_seconds(state))
+        if started:
+            return
+        if seconds := wait_seconds(state):
+            await pause(urgent, seconds)
+        else:
+            await asyncio.sleep(self._retry_seconds)
+
+    async def _is_being_swept(self, store: int) -> bool:
+        """Return whether a running loss sweep has found the store short. It then repeats itself soon after its end."""
+        sweep = await self._passes.state(LOSSES)
+        return sweep.began is not None and f"{store}/missing" in sweep.counts

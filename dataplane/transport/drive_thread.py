@@ -1,0 +1,25 @@
+"""Runs a call that may never return, because it touches a drive that may hang."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from typing import TypeVar
+
+Result = TypeVar("Result")
+
+
+def start_drive_call(name: str, call: Callable[[], Result]) -> Future[Result]:
+    """Start `call` in a daemon thread. Unlike a pool's thread, it delays neither other calls nor the shutdown."""
+    future: Future[Result] = Future()
+    future.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            future.set_result(call())
+        except Exception as error:
+            future.set_exception(error)
+
+    threading.Thread(target=run, name=name, daemon=True).start()
+    return future

@@ -1,0 +1,133 @@
+"""Lost stores and the embedded database's mirrors in the console, the REST API and the list of stores."""
+
+from __future__ import annotations
+
+import io
+import json
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from django.core.management import call_command
+from django.test import Client
+from django.urls import reverse
+from rest_framework.test import APIClient
+
+from anvil_site.databases.mirrors.status import DatabaseStatus, MirrorStatus, read_database_status
+from anvil_site.layout import Layout
+from control import deployment
+from control.models import AdminUser
+from control.services.topology import store_faults, stores
+from control.services.topology.lost_stores import find_lost, lost_stores
+from control.services.topology.nodes import register_node, register_store
+from dataplane.contracts import StoreRecord
+from dataplane.shards.store_health import FaultReason, StoreFault
+from dataplane.transport.base import StoreSpace
+from tests.support.console import ORIGIN
+
+pytestmark = pytest.mark.django_db(databases=["default", "regional"], transaction=True)
+
+REGION = "us-east-1"
+HOSTILE = "/data/<b>d3\x1b[2J\udcff"
+PROBED = [StoreRecord(number, f"s{number}", "n", path) for number, path in enumerate(("/d1", "/d2", HOSTILE), 1)]
+MISSING = StoreFault(FaultReason.MISSING, "the directory does not exist")
+MIRRORED = DatabaseStatus("/d1", 1, (MirrorStatus("/d2", "current", 5 << 20),), notices=("An <old> copy was kept.",))
+
+
+def see(*numbers: int) -> None:
+    stores.seen(dict.fromkeys(numbers, StoreSpace(80 << 30, 20 << 30)), region=REGION)
+
+
+@pytest.fixture(autouse=True)
+def layout(installed: object, tmp_path: Path) -> Layout:
+    """One healthy node with three stores, whose supervisor has published nothing yet."""
+    node = register_node("n", region=REGION, origin=ORIGIN, hostname="anvil1")
+    for store in PROBED:
+        register_store(store.id, node=node, origin=ORIGIN)
+    see(1, 2, 3)
+    store_faults.record("n", PROBED, {})
+    made = Layout(tmp_path)
+    made.run.mkdir()
+    deployment.install(replace(deployment.installed(), database=lambda: read_database_status(made)))
+    return made
+
+
+@pytest.fixture
+def rest(client: Client) -> APIClient:
+    made = APIClient()
+    made.force_authenticate(AdminUser.objects.get())
+    return made
+
+
+def page(client: Client, name: str) -> str:
+    return client.get(reverse(f"admin:{name}")).content.decode()
+
+
+def test_a_lost_store_is_named_everywhere_and_its_path_stays_text(client: Client, rest: APIClient) -> None:
+    store_faults.record("n", PROBED, {3: MISSING})
+    for name in ("index", "control_cluster", "control_repair"):
+        assert "Store 3 at /data/&lt;b&gt;d3" in page(client, name)
+        assert "on the node anvil1 is lost: the directory does not exist." in page(client, name)
+    assert "/data/&lt;b&gt;d3" in page(client, "control_store_changelist")
+    status = rest.get("/api/v1/cluster/").json()
+    assert (status["well"], status["stores"]["away"]) == (False, [3])
+    assert [(lost["number"], lost["node"], lost["reason"]) for lost in status["lost_stores"]] == [
+        (3, "anvil1", "missing")
+    ]
+    shown = rest.get("/api/v1/stores/s3/").json()
+    assert (shown["state"], shown["health"], shown["path"]) == ("active", "missing", "/data/<b>d3\x1b[2J\\udcff")
+    printed = io.StringIO()
+    call_command("stores_list", stdout=printed, stderr=printed)
+    assert printed.getvalue().count("/data/<b>d3\\x1b[2J") == 2
+    assert "\x1b" not in printed.getvalue()
+
+    store_faults.record("n", PROBED, {})
+    assert "is lost" not in page(client, "index")
+    assert rest.get("/api/v1/cluster/").json()["well"]
+
+
+def test_a_read_only_drive_is_a_trouble_but_degrades_nothing(rest: APIClient) -> None:
+    store_faults.record("n", PROBED, {2: StoreFault(FaultReason.READ_ONLY, "its file system is read-only")})
+    status = rest.get("/api/v1/cluster/").json()
+    assert (status["well"], status["stores"]["read_only"], lost_stores(REGION)) == (False, [2], frozenset())
+
+
+def test_a_store_that_its_node_no_longer_has_is_lost_under_its_last_path() -> None:
+    store_faults.record("n", [PROBED[0], PROBED[2]], {})
+    assert [(lost.path, lost.reason) for lost in find_lost(REGION)] == [("/d2", "detached")]
+
+
+def test_only_its_own_node_reports_on_a_store() -> None:
+    register_store("s2", node=register_node("other", region=REGION, origin=ORIGIN), origin=ORIGIN)
+    store_faults.record("n", PROBED, {2: MISSING})
+    assert find_lost(REGION) == []
+
+
+def test_a_fault_survives_a_restart_until_a_node_without_reports_sees_the_store() -> None:
+    store_faults.record("n", PROBED, {2: MISSING})
+    register_node("n", region=REGION, origin=ORIGIN)
+    assert lost_stores(REGION) == {2}
+    see(2)
+    assert lost_stores(REGION) == frozenset()
+
+
+def test_mirrors_are_shown_and_only_their_problems_are_troubles(
+    client: Client, rest: APIClient, layout: Layout
+) -> None:
+    assert rest.get("/api/v1/cluster/").json()["database"] is None
+    assert "Embedded database" not in page(client, "index")
+
+    MIRRORED.write(layout)
+    status = rest.get("/api/v1/cluster/").json()
+    assert status["well"]
+    assert status["database"]["mirrors"] == [{"path": "/d2", "state": "current", "size_bytes": 5 << 20}]
+    for name in ("index", "control_cluster"):
+        assert "1 of 1 mirror current" in page(client, name)
+        assert "An &lt;old&gt; copy was kept." in page(client, name)
+    printed = io.StringIO()
+    call_command("stores_list", "--format", "json", stdout=printed)
+    assert [row["database"] for row in json.loads(printed.getvalue())] == ["primary", "current mirror", None]
+
+    replace(MIRRORED, problems=("The mirror in /d2 is full.",)).write(layout)
+    assert rest.get("/api/v1/cluster/").json()["troubles"] == ["The mirror in /d2 is full."]
+    assert "The mirror in /d2 is full." in page(client, "index")
