@@ -8,15 +8,14 @@ Must not know: the command line.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import islice
-from typing import Any, Final
+from typing import Final
 from uuid import UUID
 
 from psycopg import sql
 
-from anvil_site import __version__
 from anvil_site.backup.alone import alone
 from anvil_site.backup.blob_files import EXTRA_BYTES, write_blob
 from anvil_site.backup.instant import one_instant
@@ -31,19 +30,16 @@ from anvil_site.backup.manifest import (
     read_manifest,
     write_manifest,
 )
-from anvil_site.backup.packed_files import PackedFile, lines, unpacked
+from anvil_site.backup.packed_files import lines, unpacked
 from anvil_site.backup.progress import Progress
 from anvil_site.backup.retention import keep_newest
-from anvil_site.backup.server_keys import sealed_proofs
-from anvil_site.backup.tables import BLOB_LIST, DATABASES, columns_of, last_numbers, rows_of, tables_of, text_of
+from anvil_site.backup.table_files import write_lines, write_tables
+from anvil_site.backup.tables import BLOB_LIST, DATABASES, tables_of, text_of
 from anvil_site.backup.target import BackupFailed, Target
 from anvil_site.configuration.options import Options
 from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
-from anvil_site.databases.migration_state import APPLIED_QUERY
 from anvil_site.node.inspection import Inspection, local_stores, open_inspection
-from dataplane.crypto.envelope import Envelope
-from dataplane.crypto.keys import KeyRing
 from dataplane.leases.state import HeldLease
 from dataplane.metadata.redundancy.backup_rows import INSTANT, LEASE_NAME, BackupRows
 from dataplane.metadata.tasks.lease_rows import LeaseRows
@@ -173,45 +169,11 @@ def missing_blobs(target: Target, listed: File) -> Iterator[UUID]:
 
 def write_rows(options: Options, target: Target, progress: Progress) -> Manifest:
     """Everything but the blobs, as of one instant; the manifest is for the caller to write."""
-    ring = KeyRing(*options.secret_keys)
-    envelope = Envelope(ring)
     with one_instant(urls_by_alias(options), tables_of(GLOBAL_ALIAS)) as instant:
         backup_id = new_id(instant.moment)
         if backup_id in complete_backups(target):
             raise BackupFailed(f"{target} has a backup of this second already: {backup_id}")
-        tables = []
-        for database, alias in DATABASES.items():
-            connection = instant.connections[alias]
-            for table in tables_of(alias):
-                columns = columns_of(connection, table)
-                name = f"{folder_of(backup_id)}/{database}/{table}"
-                file = _packed(target, name, rows_of(connection, table, columns), envelope)
-                progress.rows += file["rows"]
-                tables.append({"database": database, "table": table, "columns": columns, **file})
+        tables = {alias: tables_of(alias) for alias in DATABASES.values()}
+        manifest = write_tables(options, instant, target, backup_id, tables=tables, progress=progress)
         listed = text_of(instant.connections[REGIONAL_ALIAS], sql.SQL(BLOB_LIST))
-        return Manifest(
-            id=backup_id,
-            instant=instant.moment.isoformat(),
-            region=options.region,
-            version=__version__,
-            keys=sealed_proofs(options.secret_keys[1], backup_id),
-            migrations={name: _migrations(instant.connections, alias) for name, alias in DATABASES.items()},
-            sequences={name: last_numbers(instant.connections[alias]) for name, alias in DATABASES.items()},
-            tables=tables,
-            blobs=_packed(target, f"{folder_of(backup_id)}/blobs.gz", listed, None),
-        )
-
-
-def _packed(target: Target, name: str, text: Iterator[bytes], envelope: Envelope | None) -> File:
-    packed, rows = PackedFile(target, name, envelope), 0
-    try:
-        for line in text:
-            packed.write(line)
-            rows += 1
-        return {"rows": rows, **packed.close()}
-    finally:
-        packed.abandon()
-
-
-def _migrations(connections: Mapping[str, Any], alias: str) -> list[str]:
-    return sorted(f"{app}.{name}" for app, name in connections[alias].execute(APPLIED_QUERY))
+        return replace(manifest, blobs=write_lines(target, f"{folder_of(backup_id)}/blobs.gz", listed, None))

@@ -11,7 +11,7 @@ import zlib
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
-from anvil_site.backup.target import BackupFailed, Target
+from anvil_site.backup.target import BackupFailed, FileSink, FileSource
 from dataplane.contracts import Encryption
 from dataplane.crypto.envelope import TAG_BYTES, Envelope
 from dataplane.crypto.keys import BrokenSeal
@@ -26,7 +26,7 @@ _FAST: Final = 1
 class PackedFile:
     """One being written. `close` or `abandon` it."""
 
-    def __init__(self, target: Target, name: str, envelope: Envelope | None) -> None:
+    def __init__(self, target: FileSink, name: str, envelope: Envelope | None) -> None:
         """Without `envelope` it is compressed only."""
         self._name = name
         self._writing = target.create(name)
@@ -71,7 +71,7 @@ class PackedFile:
         self._writing.write(data)
 
 
-def verified(target: Target, described: dict[str, Any]) -> Iterator[bytes]:
+def verified(target: FileSource, described: dict[str, Any]) -> Iterator[bytes]:
     """The file's bytes. Raises `BackupFailed` at its end where one of them has changed."""
     digest, size = hashlib.sha256(), 0
     for chunk in target.read(described["file"]):
@@ -84,7 +84,7 @@ def verified(target: Target, described: dict[str, Any]) -> Iterator[bytes]:
         raise BackupFailed(f"{described['file']} has changed: its SHA-256 is not that of the manifest")
 
 
-def unpacked(target: Target, described: dict[str, Any], envelope: Envelope | None) -> Iterator[bytes]:
+def unpacked(target: FileSource, described: dict[str, Any], envelope: Envelope | None) -> Iterator[bytes]:
     """What was written, in pieces of any size. `envelope` None: for files without encryption. Raises `BackupFailed`."""
     name = described["file"]
     decompressor = zlib.decompressobj(_GZIP)

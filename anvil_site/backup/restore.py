@@ -118,9 +118,20 @@ def require_fit(options: Options, manifest: Manifest) -> None:
         )
 
 
-def _require_version(manifest: Manifest) -> None:
+def unknown_migrations(manifest: Manifest) -> list[str]:
+    """Return the migrations of the manifest that this version does not have."""
     known = {f"{app}.{name}" for alias in DATABASES.values() for app, name in expected_migrations(alias)}
-    if unknown := sorted({name for names in manifest.migrations.values() for name in names} - known):
+    return sorted({name for names in manifest.migrations.values() for name in names} - known)
+
+
+def make_missing_bucket_states(region: str) -> None:
+    """Give the buckets that only the global database knows an empty regional state."""
+    for bucket in Bucket.objects.filter(region__name=region).iterator():
+        bucket_phases.make_ready(bucket, regional=installed().regional)
+
+
+def _require_version(manifest: Manifest) -> None:
+    if unknown := unknown_migrations(manifest):
         raise BackupFailed(
             f"the backup was made by a newer version ({manifest.version}, with the migration {unknown[-1]}): install "
             "that one or a later one"
@@ -171,7 +182,7 @@ class _Restore:
         for alias in aliases:
             await asyncio.to_thread(self._load, alias, _LOADS[alias])
         if GLOBAL_ALIAS not in aliases:
-            await in_thread(self._make_missing_states)
+            await in_thread(make_missing_bucket_states, self._options.region)
         return self._damaged
 
     def _load(self, alias: str, load_rows: Any) -> None:
@@ -182,11 +193,6 @@ class _Restore:
             load_rows(connection, self._options.region, self._texts(tables))
             go_on_after(connection, self._manifest.sequences[database])
             connection.commit()
-
-    def _make_missing_states(self) -> None:
-        """Of buckets that were made after the backup: they are there, and empty."""
-        for bucket in Bucket.objects.filter(region__name=self._options.region).iterator():
-            bucket_phases.make_ready(bucket, regional=installed().regional)
 
     def _texts(self, tables: Sequence[File]) -> Iterator[tuple[str, Sequence[str], Iterator[bytes]]]:
         for table in tables:

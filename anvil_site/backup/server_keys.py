@@ -10,6 +10,7 @@ from typing import Final
 
 from anvil_site.backup.target import BackupFailed
 from dataplane.crypto.keys import BrokenSeal, KeyRing
+from dataplane.errors import EncryptionKeyMissing
 
 _TEXT: Final = b"anvil"
 
@@ -19,24 +20,35 @@ def sealed_proofs(keys: Mapping[str, bytes], backup_id: str) -> dict[str, str]:
     return {key_id: KeyRing(key_id, keys).seal(_TEXT, _context(backup_id))[1].hex() for key_id in keys}
 
 
-def require_keys(proofs: Mapping[str, str], current_id: str, keys: Mapping[str, bytes], backup_id: str) -> None:
-    """Raises `BackupFailed` with the names of the options that have to be changed."""
+def first_unusable_key(
+    proofs: Mapping[str, str], current_id: str, keys: Mapping[str, bytes], backup_id: str
+) -> str | None:
+    """Return the id of a needed key that is missing here or is a different one, or None if all fit."""
     ring = KeyRing(current_id, keys)
     for key_id, sealed in proofs.items():
-        if key_id not in keys:
-            raise BackupFailed(
-                f"the backup needs the server key {key_id!r}, which no option names: start the nodes with it in "
-                "ANVIL_SECRET_ENCRYPTION_KEY and its id in ANVIL_SECRET_ENCRYPTION_KEY_ID, or in "
-                "ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS"
-            )
         try:
             ring.open(key_id, bytes.fromhex(sealed), _context(backup_id))
-        except BrokenSeal:
-            option = "KEY" if key_id == current_id else "PREVIOUS_KEYS"
-            raise BackupFailed(
-                f"ANVIL_SECRET_ENCRYPTION_{option} has another server key {key_id!r} than the backup: start the nodes "
-                "with that of the cluster that was backed up"
-            ) from None
+        except (BrokenSeal, EncryptionKeyMissing):
+            return key_id
+    return None
+
+
+def require_keys(proofs: Mapping[str, str], current_id: str, keys: Mapping[str, bytes], backup_id: str) -> None:
+    """Raises `BackupFailed` with the names of the options that have to be changed."""
+    key_id = first_unusable_key(proofs, current_id, keys, backup_id)
+    if key_id is None:
+        return
+    if key_id not in keys:
+        raise BackupFailed(
+            f"the backup needs the server key {key_id!r}, which no option names: start the nodes with it in "
+            "ANVIL_SECRET_ENCRYPTION_KEY and its id in ANVIL_SECRET_ENCRYPTION_KEY_ID, or in "
+            "ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS"
+        )
+    option = "KEY" if key_id == current_id else "PREVIOUS_KEYS"
+    raise BackupFailed(
+        f"ANVIL_SECRET_ENCRYPTION_{option} has another server key {key_id!r} than the backup: start the nodes "
+        "with that of the cluster that was backed up"
+    )
 
 
 def _context(backup_id: str) -> str:

@@ -9,7 +9,7 @@ Must not know: where the text goes to or comes from.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from django.apps import apps
@@ -17,6 +17,7 @@ from psycopg import sql
 
 from anvil_site.backup.instant import Connection
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, alias_of
+from dataplane.jobs.key_uses import NAME as KEY_USES
 from dataplane.metadata.database.tables import (
     BLOB,
     INDEX_DOCUMENT,
@@ -46,6 +47,7 @@ _LEFT_OUT: Final = {
 """What is only of that moment, or is made again from the rest."""
 _ROWS: Final = {
     BLOB: "WHERE refs > 0 ORDER BY id",
+    LEASE: f"WHERE name = '{KEY_USES}'",  # Only metadata snapshots include this table.
     TASK: f"WHERE kind NOT IN ('{TaskKind.DELETE_OBJECT}', '{TaskKind.REPAIR_BLOB}')",
 }
 _ESCAPED: Final = re.compile(rb"\\(.)", re.DOTALL)
@@ -71,13 +73,13 @@ def columns_of(connection: Connection, table: str) -> list[str]:
     return [name for (name,) in connection.execute(query, [f'"{table}"'])]
 
 
-def rows_of(connection: Connection, table: str, columns: Sequence[str]) -> Iterator[bytes]:
+def rows_of(connection: Connection, table: str, columns: Sequence[str]) -> Generator[bytes, None, None]:
     names = sql.SQL(", ").join(map(sql.Identifier, columns))
     selected = sql.SQL("SELECT {} FROM {} ").format(names, sql.Identifier(table))
     return text_of(connection, selected + sql.SQL(_ROWS.get(table, "")))
 
 
-def text_of(connection: Connection, query: sql.Composable) -> Iterator[bytes]:
+def text_of(connection: Connection, query: sql.Composable) -> Generator[bytes, None, None]:
     """A line with its end for each row."""
     with connection.cursor() as cursor, cursor.copy(sql.SQL("COPY ({}) TO STDOUT").format(query)) as copy:
         for line in copy:

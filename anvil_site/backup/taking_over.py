@@ -34,7 +34,7 @@ _CONTINUE: Final = (
 
 
 def load_regional(connection: Connection, _region: str, texts: Texts) -> None:
-    _replace(connection, texts)
+    replace_rows(connection, texts)
     for change in _CONTINUE:
         connection.execute(change)
 
@@ -43,14 +43,15 @@ def load_global(connection: Connection, region: str, texts: Texts) -> None:
     """Nodes and drives keep their region, which has another number now."""
     of_region = f"SELECT id, next_store_number FROM {_REGION} WHERE name = %s"
     before: Any = connection.execute(of_region, [region]).fetchone()
-    _replace(connection, texts)
+    replace_rows(connection, texts)
     after: Any = connection.execute(of_region, [region]).fetchone()
     connection.execute(f"UPDATE {_REGION} SET next_store_number = %s WHERE id = %s", [before[1], after[0]])
     for table in OF_THE_CLUSTER:
         connection.execute(f"UPDATE {table} SET region_id = %s WHERE region_id = %s", [after[0], before[0]])
 
 
-def _replace(connection: Connection, texts: Texts) -> None:
+def replace_rows(connection: Connection, texts: Texts) -> None:
+    """Replace all rows of the given tables."""
     for table, columns, text in texts:
         connection.execute(sql.SQL("DELETE FROM {}").format(sql.Identifier(table)))
         load(connection, table, columns, text)

@@ -47,18 +47,26 @@ class Writing(Protocol):
         ...
 
 
-class Target(Protocol):
-    """May be used by many threads. Every method raises `BackupFailed` where the place cannot be used."""
+class FileSink(Protocol):
+    """A place that files are written to."""
 
-    def entries(self, folder: str) -> Iterator[Entry]:
-        """All files below the folder, ordered by their names."""
-        ...
+    def create(self, name: str) -> Writing: ...
+
+
+class FileSource(Protocol):
+    """A place that files are read from."""
 
     def read(self, name: str) -> Iterator[bytes]:
         """In chunks of a bounded size. Raises `DamagedFile` where there is no such file."""
         ...
 
-    def create(self, name: str) -> Writing: ...
+
+class Target(FileSink, FileSource, Protocol):
+    """May be used by many threads. Every method raises `BackupFailed` where the place cannot be used."""
+
+    def entries(self, folder: str) -> Iterator[Entry]:
+        """All files below the folder, ordered by their names."""
+        ...
 
     def remove(self, name: str) -> None:
         """Succeeds where there is nothing."""

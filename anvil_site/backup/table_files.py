@@ -1,0 +1,71 @@
+"""Writes the tables of both databases as compressed, encrypted files, for backups and for metadata snapshots."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Mapping, Sequence
+
+from anvil_site import __version__
+from anvil_site.backup.instant import Connection, Instant
+from anvil_site.backup.manifest import File, Manifest, folder_of
+from anvil_site.backup.packed_files import PackedFile
+from anvil_site.backup.progress import Progress
+from anvil_site.backup.server_keys import sealed_proofs
+from anvil_site.backup.tables import DATABASES, columns_of, last_numbers, rows_of
+from anvil_site.backup.target import FileSink
+from anvil_site.configuration.options import Options
+from anvil_site.databases.migration_state import APPLIED_QUERY
+from dataplane.crypto.envelope import Envelope
+from dataplane.crypto.keys import KeyRing
+
+
+def write_tables(
+    options: Options,
+    instant: Instant,
+    sink: FileSink,
+    backup_id: str,
+    *,
+    tables: Mapping[str, Sequence[str]],
+    progress: Progress,
+) -> Manifest:
+    """Write one file for each of the `tables` (by database alias) and return a manifest without a list of blobs.
+
+    The files are written one after another, in the order of the manifest.
+    """
+    envelope = Envelope(KeyRing(*options.secret_keys))
+    files = []
+    for database, alias in DATABASES.items():
+        connection = instant.connections[alias]
+        for table in tables[alias]:
+            columns = columns_of(connection, table)
+            name = f"{folder_of(backup_id)}/{database}/{table}"
+            file = write_lines(sink, name, rows_of(connection, table, columns), envelope)
+            progress.rows += file["rows"]
+            files.append({"database": database, "table": table, "columns": columns, **file})
+    return Manifest(
+        id=backup_id,
+        instant=instant.moment.isoformat(),
+        region=options.region,
+        version=__version__,
+        keys=sealed_proofs(options.secret_keys[1], backup_id),
+        migrations={name: _migrations(instant.connections[alias]) for name, alias in DATABASES.items()},
+        sequences={name: last_numbers(instant.connections[alias]) for name, alias in DATABASES.items()},
+        tables=files,
+        blobs={},
+    )
+
+
+def write_lines(sink: FileSink, name: str, text: Generator[bytes, None, None], envelope: Envelope | None) -> File:
+    """Write the lines as one packed file and return its description. `text` is closed afterwards."""
+    packed, rows = PackedFile(sink, name, envelope), 0
+    try:
+        for line in text:
+            packed.write(line)
+            rows += 1
+        return {"rows": rows, **packed.close()}
+    finally:
+        text.close()  # An unfinished COPY holds its connection's lock, which the rollback needs.
+        packed.abandon()
+
+
+def _migrations(connection: Connection) -> list[str]:
+    return sorted(f"{app}.{name}" for app, name in connection.execute(APPLIED_QUERY))
