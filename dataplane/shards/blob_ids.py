@@ -5,11 +5,15 @@ Must not know: what a blob is.
 
 from __future__ import annotations
 
+import itertools
 import os
 import time
 from uuid import UUID
 
 _RANDOM_BYTES = 10
+_SUFFIX_BITS = 64
+_COUNTER_BITS = 12
+_recodings = itertools.count(int.from_bytes(os.urandom(2)))
 
 
 def new_blob_id() -> UUID:
@@ -19,3 +23,14 @@ def new_blob_id() -> UUID:
     value = (value & ~(0xF << 76)) | (0x7 << 76)
     value = (value & ~(0x3 << 62)) | (0x2 << 62)
     return UUID(int=value)
+
+
+def recoded_id(blob_id: UUID) -> UUID:
+    """Return a new id for the re-encoded shards of a blob.
+
+    It ends in the same 64 bits as the blob's id, so that a recovery can match the shards to a row that is older than
+    the re-encoding. A counter keeps two ids for the same blob apart within one millisecond.
+    """
+    time_and_version = new_blob_id().int >> (_COUNTER_BITS + _SUFFIX_BITS)
+    start = time_and_version << _COUNTER_BITS | next(_recodings) % (1 << _COUNTER_BITS)
+    return UUID(int=start << _SUFFIX_BITS | blob_id.int % (1 << _SUFFIX_BITS))

@@ -25,7 +25,7 @@ from dataplane.leases.state import HeldLease
 from dataplane.objects.digests import ContentHash
 from dataplane.placement.domains import domain_count, spread
 from dataplane.placement.rendezvous import ranked
-from dataplane.shards.blob_ids import new_blob_id
+from dataplane.shards.blob_ids import recoded_id
 from dataplane.shards.inspect import ShardState, inspect_shard
 from dataplane.shards.placing import better_profiles, fitting_profiles
 from dataplane.shards.rebuild import TooFewFragmentsError
@@ -93,7 +93,7 @@ class Recode:
 
         Raises `LeaseLostError`, `MetadataUnavailable`.
         """
-        new = await self._placed(replace(blob, coded_as=new_blob_id()), profiles, stores)
+        new = await self._placed(replace(blob, coded_as=recoded_id(blob.id)), profiles, stores)
         if new is None:
             return False
         try:

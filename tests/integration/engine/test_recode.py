@@ -198,6 +198,14 @@ async def test_everything_gets_the_profile_of_six_stores(databases: Databases, t
         assert bench.files() == 6 * 2, "the parts of the upload that is under way"
 
 
+async def test_new_shards_can_be_matched_to_their_blob_without_its_row(databases: Databases, tmp_path: Path) -> None:
+    async with grown(databases, tmp_path, "one segment") as ground:
+        await ground.rebalance().run()
+        blob = await ground.blob("one segment")
+        assert blob.shards_id != blob.id
+        assert (blob.shards_id.version, blob.shards_id.bytes[8:]) == (7, blob.id.bytes[8:])
+
+
 async def test_a_long_read_keeps_the_old_shards(databases: Databases, tmp_path: Path) -> None:
     async with grown(databases, tmp_path, "a rest") as ground:
         old = await ground.blob("a rest")
