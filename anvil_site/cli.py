@@ -52,12 +52,13 @@ _WITHOUT_DATABASE = frozenset(
         "index_create",
         "index_delete",
         "index_show",
+        "recover",  # It opens the databases itself, once it has locked the stores.
         "search",
         "watch",
     )
 )
 MIGRATE = "migrate"
-"""The only command besides `anvil_serve` that makes a database where there is none."""
+"""The only command besides `anvil_serve` and `recover` that makes a database where there is none."""
 READ_LATER = frozenset(("repair_run", "verify"))
 """Commands whose arguments are made of what they do."""
 DJANGO_ON_THE_DATABASE = frozenset(
@@ -111,6 +112,7 @@ usage: anvil COMMAND ...
   config             show and validate all options of a node
   healthcheck        exit 0 if the node is ready
   backup create      back up everything while the nodes run; also list, verify, restore
+  recover            rebuild lost databases from the metadata snapshots in the stores
   import s3          copy buckets from another S3 store, with versions and policies
   smoke              try everything that users depend on, after a deployment
   verify             check that every object has all its shards, intact

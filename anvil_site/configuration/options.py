@@ -348,6 +348,29 @@ class Options(DataOptions):
         "commit fails.",
         unit="seconds",
     )
+    metadata_snapshot_interval_seconds: float = _option(
+        "METADATA_SNAPSHOT_INTERVAL_SECONDS",
+        kinds.seconds(0, 365 * 86400),
+        "900",
+        "Interval of the snapshots of both databases that are written into the stores for `anvil recover`, if "
+        "anything has changed. 0 switches them off. Set the same value on all nodes of a region.",
+        unit="seconds",
+    )
+    metadata_snapshot_time_percent: int = _option(
+        "METADATA_SNAPSHOT_TIME_PERCENT",
+        kinds.integer(1, 100),
+        "2",
+        "Maximum share of the time that is spent on metadata snapshots. Snapshots that take longer are made less "
+        "often than their interval says.",
+        unit="percent",
+    )
+    allow_empty_database: bool = _option(
+        "ALLOW_EMPTY_DATABASE",
+        kinds.BOOLEAN,
+        "false",
+        "Start on an empty database although the stores hold shards or metadata snapshots of another one. The node "
+        "serves none of that data. To get it back, run `anvil recover` instead.",
+    )
     repair_grace_seconds: float = _option(
         "REPAIR_GRACE_SECONDS",
         kinds.seconds(1, 10 * 365 * 86400),

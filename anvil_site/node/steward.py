@@ -51,6 +51,7 @@ from anvil_site.node.state.primary_store import find_layout
 from anvil_site.node.statistics import StatisticsJob
 from anvil_site.node.tenant_vectors import tenant_vectors_job
 from anvil_site.node.usage_report import UsageReport
+from anvil_site.snapshots.job import snapshot_jobs
 from control.deployment import installed
 from control.services.buckets import outbox
 from dataplane.jobs.index_documents import IndexDocuments
@@ -129,6 +130,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             *event_jobs,
             KeyUses(options.secret_keys[0], journal.latest_number, rows).periodic_job(keeper),
             *map(stack.enter_context, (relation_writers_job(), tenant_vectors_job(pool))),
+            *snapshot_jobs(options, engine.transport, rows, keeper),
             *_for_operators(options, node, pool, keeper),
         ]
         settle_garbage()

@@ -48,6 +48,7 @@ from anvil_site.node.start import provisioning
 from anvil_site.node.start.banner import banner
 from anvil_site.node.start.durable_files import make_private_directory
 from anvil_site.node.state.primary_store import find_layout
+from anvil_site.snapshots.start_check import refuse_lost_databases
 from control.services.origin import Origin
 from dataplane import failpoints
 from dataplane.crypto.keys import KeyRing
@@ -210,6 +211,7 @@ class Supervisor:
         urls = urls_by_alias(self._options)
         if self._postgres is None:
             require_fit(urls)
+        refuse_lost_databases(self._options)
         point_django_at(urls)
         install_deployment(self._options)
         changed = provisioning.migrate(urls)

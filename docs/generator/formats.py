@@ -5,10 +5,11 @@ from __future__ import annotations
 import struct
 
 from anvil_site.backup import blob_files, manifest, packed_files
+from anvil_site.snapshots import descriptor, layout
 from dataplane.crypto.envelope import TAG_BYTES
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES
 from dataplane.objects.settings import ObjectSettings
-from dataplane.shards import frames
+from dataplane.shards import frames, snapshot_ids
 from dataplane.shards.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY, TEMPORARY_FAN_OUT
 from dataplane.shards.placing import WriteSettings
 from docs.generator.markdown import code, page, table
@@ -39,6 +40,12 @@ def formats_page() -> str:
         "databases (a backup is restored by the same or a later version), `keys` with a text that each needed "
         "server key has encrypted, the last numbers of `sequences`, and `unreadable` blobs, which had lost too "
         "many shards.",
+        "## Metadata snapshots",
+        f"Version {descriptor.FORMAT} of what [`anvil recover`](../operate/recover.md) reads. A snapshot consists of "
+        f"shard files in `{SHARDS_DIRECTORY}/{snapshot_ids.LEAF}`, whose segments are not encrypted again. Their blob "
+        f"ids are version 8 UUIDs, `{snapshot_ids.MARKER}-TTTT-8TTT-8TTT-RRRRRRPPPPPP`: T is the Unix time in seconds, "
+        "R is random, and P is the number of the piece.",
+        table(("piece", ""), _snapshot()),
     )
 
 
@@ -78,7 +85,8 @@ def _frame() -> list[tuple[str, str]]:
         (
             "re-encoded objects",
             "the encrypted segments are coded with the new k and m. Header, seeds and names have a new id, "
-            "`coded_as` in the blob's row; the encryption stays bound to the row's own id",
+            "`coded_as` in the blob's row; the encryption stays bound to the row's own id. The last 64 bits of both "
+            "ids are equal, except for objects that an earlier release re-encoded",
         ),
     ]
 
@@ -114,5 +122,28 @@ def _backup() -> list[tuple[str, str]]:
             f"`{manifest.BLOBS}/XXXXXX/BLOB`",
             "a blob, shared by all backups, below the first digits of its id: the id (16 bytes), its encrypted "
             f"segments, and the SHA-256 of all that ({blob_files.EXTRA_BYTES - 16} bytes)",
+        ),
+    ]
+
+
+def _snapshot() -> list[tuple[str, str]]:
+    return [
+        (
+            str(layout.DESCRIPTOR_PIECE),
+            "the descriptor, written last, with the profile 1+0 on every store. It is JSON with `format`, `version`, "
+            "`region`, `prefix` (the ids without P), `lineage` (the same for all snapshots of one database), `keys` "
+            "as in a backup, and `sealed`",
+        ),
+        (
+            "",
+            "`sealed` is JSON, compressed with zlib, encrypted under the server key `key_id` and encoded as base64. "
+            "It has the `manifest` of a backup without blobs, the `layout` (profile, store numbers and sizes), and "
+            "the region's `stores` with their nodes",
+        ),
+        (
+            "1 and up",
+            "the table files of a backup, and those of nodes, stores, cells, backup schedules and server key uses. "
+            f"They are concatenated in the order of the manifest and cut into pieces of {layout.PIECE_BYTES >> 20} "
+            "MiB. All pieces have the same profile and stores",
         ),
     ]

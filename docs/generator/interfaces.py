@@ -86,9 +86,9 @@ THINGS: Final = (
         "`anvil backup`, which can take hours",
     ),
     Thing(
-        "A node's options, start, health, verification, bug reports",
+        "A node's options, start, health, verification, recovery, bug reports",
         _LOCAL,
-        ("serve", "config", "healthcheck", "smoke", "verify", "debug"),
+        ("serve", "config", "healthcheck", "smoke", "verify", "recover", "debug"),
         _LOCAL,
     ),
     Thing("Endpoints and completion of the shell", _LOCAL, ("alias", "completion"), _LOCAL),

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from anvil_site.backup.restore import LEASE_NAME as RESTORE
+from anvil_site.snapshots.catalog import LEASE_NAME as METADATA_SNAPSHOT
 from control.services.repair.healing_tally import NAME as HEALING_TALLY
 from control.services.repair.repair_rate import NAME as REPAIR_RATE
 from control.services.topology.held_shards import NAME as HELD_SHARDS
@@ -49,6 +50,7 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
 
 LEASES: Final = (
     ((BACKUP, RESTORE), "[backups](../operate/back-up.md)"),
+    ((METADATA_SNAPSHOT,), "writes and checks [metadata snapshots](../operate/recover.md#metadata-snapshots)"),
     (("journal",), "drops old changes (`JOURNAL_RETENTION_SECONDS`)"),
     ((USAGE,), "adds up the usage of buckets"),
     (("forget-uploads",), "forgets completed uploads (`COMPLETED_UPLOAD_SECONDS`)"),

@@ -44,7 +44,8 @@ class Command(ControlCommand):
         parser.add_argument(
             "--remove-orphans",
             action="store_true",
-            help="remove orphan files even if they are suspiciously many: confirms that no older database was restored",
+            help="also remove held orphan files, for good: after a database was lost or restored, they may be the only "
+            "copy of later objects",
         )
         parser.add_argument(
             "--wait", action="store_true", help="wait until all scans and repairs are done, then verify"

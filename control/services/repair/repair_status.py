@@ -231,7 +231,8 @@ def _orphan_concerns(store: StoreStatus) -> list[Concern]:
         found.append(
             Concern(
                 f"Store {store.number} has {held:,} orphan files that are kept because they look like lost metadata.",
-                "Was an older backup of the database restored? If not, remove them: anvil repair run --remove-orphans.",
+                "They may be the only copy of objects that the database has lost. Keep them, and restore a later "
+                "database if there is one: see docs/operate/recover.md.",
             )
         )
     if foreign := store.orphans.count("foreign"):

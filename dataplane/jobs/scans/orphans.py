@@ -15,7 +15,9 @@ nobody would miss. What keeps a file from being taken for one of them by mistake
 - A database restored to an earlier time has lost the rows of all later files. Where it does not know of the last sweep
   that the store itself remembers, or where more than 1,000 files and more than a tenth of a store look like orphans,
   none is removed until an operator says so (`REMOVE_ORPHANS`).
+- `anvil recover` sets the same hold on every store (`held_state`).
 - Files that are no shards by their name are counted and left alone.
+- The files of metadata snapshots have no rows. They are neither counted nor removed.
 
 A pass counts first and removes in a second walk, so that the limit is known before anything goes.
 Must not know: tables, how shards are repaired.
@@ -36,6 +38,7 @@ from dataplane.jobs.scans.pass_names import REMOVE_ORPHANS, orphans_name
 from dataplane.jobs.scans.passes import PassInterrupted, PassKeeper, PassState, Progress, store_pass_job
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.inspect import ShardState, inspect_shard
+from dataplane.shards.snapshot_ids import is_snapshot_id
 from dataplane.shards.sweep_mark import raise_mark, read_mark
 from dataplane.shards.walk import FoundShard, StoreWalk, in_bunches, parse_shard
 from dataplane.tasks.registry import PeriodicJob
@@ -65,6 +68,11 @@ class OrphanRows(BlobRows, Protocol):
     async def bar(self, blob_ids: Sequence[UUID], *, keep_seconds: float) -> frozenset[UUID]:
         """Makes sure that blobs without a row never get one; those for which that was still possible."""
         ...
+
+
+def held_state() -> PassState:
+    """Return the state of a sweep that keeps all unknown files until an operator asks for their removal."""
+    return PassState(about={_ROLLED_BACK: "yes"})
 
 
 Visit = Callable[[Progress, str, Suspects], Awaitable[None]]
@@ -156,7 +164,8 @@ class OrphanSweep:
             state.options[_HOLDING] = True
             progress.count("held", unknown)
             logger.error(
-                "Orphan files are kept: %s. To remove them: anvil repair run --remove-orphans",
+                "Orphan files are kept: %s. They may be the only copy of objects that the database has lost; see "
+                "docs/operate/recover.md",
                 "suspiciously many" if too_many else "the database is older than the last sweep of the store",
                 extra={"store": self._store.number, "orphans": unknown, "files": files},
             )
@@ -189,8 +198,9 @@ class OrphanSweep:
 
     async def _suspects(self, progress: Progress, leaf: str, names: Sequence[str]) -> Suspects:
         shards = [shard for name in names if (shard := parse_shard(leaf, name)) is not None]
-        progress.count("files", len(shards))
         progress.count("strange", len(names) - len(shards))
+        shards = [shard for shard in shards if not is_snapshot_id(shard.blob_id)]
+        progress.count("files", len(shards))
         known = await self._rows.blobs([shard.blob_id for shard in shards])
         homeless = [
             (shard, row)

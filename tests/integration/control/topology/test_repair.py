@@ -130,7 +130,8 @@ def test_passes_tell_how_far_they_are_and_what_they_found(stores: list[Store]) -
     assert status.known_short
     assert three.orphans_held == 4007
     assert [concern.text.split()[3] for concern in status.concerns] == ["4,000", "7", "1"]
-    assert "--remove-orphans" in status.concerns[0].advice
+    assert "only copy" in status.concerns[0].advice
+    assert "--remove-orphans" not in status.concerns[0].advice
 
 
 def test_given_up_tasks_are_tried_again_unless_others_do_their_work(stores: list[Store]) -> None:

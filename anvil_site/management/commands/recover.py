@@ -1,0 +1,156 @@
+"""Rebuilds lost databases from the metadata snapshots in the stores."""
+
+from __future__ import annotations
+
+import os
+import sys
+from argparse import ArgumentParser
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+from django.core.management.base import CommandError
+
+from control.management.output import FAILED, LIST_LIMIT_CEILING, USAGE, ControlCommand
+
+if TYPE_CHECKING:
+    from anvil_site.configuration.options import Options
+    from anvil_site.snapshots.local_files import StorePath
+    from anvil_site.snapshots.recovery.restoration import Outcome
+
+WAITING = 3
+INCOMPLETE = 4
+_JSON_ROWS = LIST_LIMIT_CEILING
+"""A JSON document is built in memory. The other formats name every object."""
+
+
+class Command(ControlCommand):
+    help = (
+        "Rebuild lost databases from the newest complete metadata snapshot in the stores. Stop the nodes, create empty "
+        "databases, and run it on each node with that node's options. It changes nothing in the stores. If it is "
+        "interrupted, run it again. Exit 0: everything came back; 1: nothing was recovered; 3: it has yet to run on "
+        "other nodes; 4: the databases are recovered, but some data is lost."
+    )
+    changes_things = True
+
+    def arguments(self, parser: ArgumentParser) -> None:
+        parser.add_argument("--list", action="store_true", help="only list the snapshots in this node's stores")
+        parser.add_argument("--snapshot", metavar="NAME", help="restore this snapshot; default: the newest complete")
+        parser.add_argument(
+            "--without-missing-nodes", action="store_true", help="do not wait for nodes on which it has not run"
+        )
+        parser.add_argument(
+            "--region-only",
+            action="store_true",
+            help="the global database is not lost, or was recovered with another region: keep it",
+        )
+
+    def run(self, **given: Any) -> None:
+        import psycopg
+
+        from anvil_site.backup.target import BackupFailed
+        from anvil_site.configuration.option_rows import BadOptions
+        from anvil_site.configuration.option_sources import load_options
+        from anvil_site.databases.database_access import NothingThere
+        from anvil_site.databases.given_databases import UnfitDatabase
+        from anvil_site.databases.postgres import EmbeddedPostgresError
+        from anvil_site.layout import StorageError
+        from anvil_site.snapshots.local_files import find_stores
+
+        try:
+            options = load_options(os.environ)
+            stores, problems = find_stores(options.storage_paths)
+            for problem in problems:
+                self.stderr.write(f"Skipping a storage path: {problem}.")
+            if given["list"]:
+                self._list_snapshots(stores)
+            else:
+                self._recover(options, stores, given)
+        except BadOptions as error:
+            raise CommandError(str(error), returncode=USAGE) from error
+        except (BackupFailed, EmbeddedPostgresError, NothingThere, StorageError, UnfitDatabase) as error:
+            raise CommandError(str(error), returncode=FAILED) from error
+        except psycopg.Error as error:
+            reason = " ".join(str(error).split())
+            advice = "Correct that and run the command again."
+            raise CommandError(f"The database refused a step: {reason}. {advice}", returncode=FAILED) from error
+        except BrokenPipeError:
+            raise
+        except OSError as error:
+            advice = "Run the command as the account that runs the node, and leave failed drives out of STORAGE_PATH."
+            raise CommandError(f"A store cannot be read: {error}. {advice}", returncode=FAILED) from error
+
+    def _list_snapshots(self, stores: Sequence[StorePath]) -> None:
+        from anvil_site.snapshots.descriptor import Descriptor
+        from anvil_site.snapshots.layout import snapshot_name
+        from anvil_site.snapshots.reading import LocalShardFiles
+        from anvil_site.snapshots.recovery.choice import descriptors
+
+        files = LocalShardFiles(stores)
+        found, rows = descriptors(files), []
+        for prefix in sorted({prefix for prefix, _ in files.pieces()}, reverse=True):
+            descriptor = found.get(prefix)
+            row = {"snapshot": snapshot_name(prefix), "region": None, "database": None, "files": f"{prefix}*"}
+            if isinstance(descriptor, Descriptor):
+                rows.append(row | {"state": "finished", "region": descriptor.region, "database": descriptor.lineage})
+            else:
+                rows.append(row | {"state": "unfinished" if descriptor is None else "damaged"})
+        self.list(rows, columns=("snapshot", "state", "region", "database", "files"))
+
+    def _recover(self, options: Options, stores: Sequence[StorePath], given: dict[str, Any]) -> None:
+        from anvil_site.snapshots.recovery.procedure import Request, Waiting
+        from anvil_site.snapshots.recovery.session import recovery_on_this_node
+
+        request = Request(given["snapshot"], given["region_only"], given["without_missing_nodes"], self.origin(given))
+        unreadable: list[dict[str, Any]] = []
+
+        def show_lost(page: Sequence[dict[str, Any]]) -> None:
+            if given["format"] == "json":
+                unreadable.extend(page[: max(0, _JSON_ROWS - len(unreadable))])
+            else:
+                self.list(page, columns=("state", "bucket", "key", "version", "upload"))
+
+        with recovery_on_this_node(options, stores, request, self.stderr.write) as recovery:
+            outcome = recovery.run(show_lost)
+        if isinstance(outcome, Waiting):
+            raise CommandError(
+                f"The recovery is not finished. Run `anvil recover` on these nodes too: {', '.join(outcome.nodes)}. "
+                "If they are lost, run it here again with --without-missing-nodes.",
+                returncode=WAITING,
+            )
+        self.show(_summary(outcome) | ({"objects": unreadable} if given["format"] == "json" else {}))
+        for sentence in _conclusion(outcome):
+            self.stderr.write(sentence)
+        if not outcome.is_complete:
+            sys.exit(INCOMPLETE)
+
+
+def _summary(outcome: Outcome) -> dict[str, Any]:
+    return {
+        "snapshot": outcome.snapshot,
+        "instant": outcome.instant,
+        "skipped_snapshots": outcome.skipped_snapshots,
+        "versions": outcome.versions,
+        "unreadable": outcome.unreadable,
+        "moved_blobs": outcome.blobs.moved,
+        "degraded_blobs": outcome.blobs.degraded,
+        "later_blobs": outcome.blobs.later,
+        "unknown_files": outcome.blobs.unknown_files,
+        "missing_stores": outcome.missing_stores,
+    }
+
+
+def _conclusion(outcome: Outcome) -> list[str]:
+    sentences = []
+    if outcome.skipped_snapshots:
+        sentences.append("A newer snapshot could not be used. Its files are kept.")
+    if outcome.unreadable:
+        sentences.append(f"Objects that cannot be read because their shards are gone: {outcome.unreadable:,}.")
+    if outcome.blobs.later:
+        sentences.append(f"Lost objects or parts that were written after the snapshot: {outcome.blobs.later:,}.")
+    if outcome.blobs.unknown_files:
+        sentences.append("Shard files that belong to no object are kept until you decide (docs/operate/recover.md).")
+    return [
+        *sentences,
+        f"The databases are recovered as of {outcome.instant:%Y-%m-%d %H:%M:%S} UTC. Later changes are not in them: "
+        "revoke keys and permissions again that were revoked since. Start the nodes now.",
+    ]

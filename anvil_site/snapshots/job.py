@@ -1,0 +1,101 @@
+"""The steward's periodic jobs for metadata snapshots.
+
+Every node watches for changes and reports the age of the snapshot. The node that gets the lease does the work.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from typing import Final
+
+from anvil_site.backup.target import BackupFailed
+from anvil_site.configuration.options import Options
+from anvil_site.databases.in_thread import in_thread
+from anvil_site.snapshots.catalog import LEASE_NAME, Catalog, Schedule
+from anvil_site.snapshots.contents import DatabaseState, read_state
+from anvil_site.snapshots.upkeep import Upkeep
+from dataplane import metrics
+from dataplane.errors import Unavailable
+from dataplane.jobs.leased import LeaseKeeper
+from dataplane.jobs.scans.passes import PassRows
+from dataplane.leases.state import HeldLease
+from dataplane.tasks.registry import PeriodicJob
+from dataplane.transport.base import ShardTransport
+
+_POLL_SECONDS: Final = 30.0
+_TIMEOUT_SECONDS: Final = 24 * 3600
+"""After this time a snapshot is given up, so that a hanging one does not keep the lease from other nodes."""
+
+
+def snapshot_jobs(
+    options: Options, transport: ShardTransport, rows: PassRows, keeper: LeaseKeeper
+) -> list[PeriodicJob]:
+    """Return the jobs, or none if snapshots are switched off.
+
+    The age has a job of its own, so that it keeps growing while a snapshot hangs.
+    """
+    if not options.metadata_snapshot_interval_seconds:
+        return []
+    job = SnapshotJob(options, transport, rows)
+    every_seconds = min(_POLL_SECONDS, max(0.5, options.metadata_snapshot_interval_seconds / 4))
+    return [
+        keeper.periodic(LEASE_NAME, job.work, every_seconds, is_due=job.is_due),
+        PeriodicJob(f"{LEASE_NAME}-age", job.report_age, every_seconds),
+    ]
+
+
+class SnapshotJob:
+    def __init__(self, options: Options, transport: ShardTransport, rows: PassRows) -> None:
+        self._options = options
+        self._transport = transport
+        self._rows = rows
+        self._schedule = Schedule(
+            options.metadata_snapshot_interval_seconds,
+            options.metadata_snapshot_time_percent,
+            options.scrub_interval_seconds,
+        )
+        self._noticed: tuple[str, float] | None = None
+        """The catalog's fingerprint, and when this node first saw that the databases differ from it."""
+        self._pending_monotonic: float | None = None
+
+    async def is_due(self) -> bool:
+        catalog, state = await self._look()
+        if catalog.pending_since is None and catalog.fingerprint != state.fingerprint:
+            return True  # Record the time of the change for the other nodes.
+        return catalog.is_snapshot_due(state.now, self._schedule) or catalog.is_check_due(state.now, self._schedule)
+
+    async def work(self, lease: HeldLease) -> None:
+        catalog, state = await self._look()
+        if (since := self._pending_since(catalog, state)) is not None:
+            catalog.note_change(since)
+        upkeep = Upkeep(
+            self._options, self._transport, self._rows, lease, schedule=self._schedule, catalog=catalog, state=state
+        )
+        try:
+            async with asyncio.timeout(_TIMEOUT_SECONDS):
+                await upkeep.run()
+        except BackupFailed as error:
+            raise Unavailable(f"No metadata snapshot was written: {error}") from error
+
+    async def report_age(self) -> None:
+        """Set the gauge. While the database is down, the last known change keeps ageing."""
+        try:
+            catalog, state = await self._look()
+            since = self._pending_since(catalog, state)
+            self._pending_monotonic = None if since is None else time.monotonic() - (state.now - since)
+        finally:
+            pending = self._pending_monotonic
+            metrics.METADATA_SNAPSHOT_AGE.set(0 if pending is None else max(0.0, time.monotonic() - pending))
+
+    def _pending_since(self, catalog: Catalog, state: DatabaseState) -> float | None:
+        """Return the time of the oldest unsaved change, also if no node has been able to record it."""
+        if catalog.pending_since is not None or catalog.fingerprint == state.fingerprint:
+            return catalog.pending_since
+        if self._noticed is None or self._noticed[0] != catalog.fingerprint:
+            self._noticed = catalog.fingerprint, state.now
+        return self._noticed[1]
+
+    async def _look(self) -> tuple[Catalog, DatabaseState]:
+        catalog = Catalog.from_cursor(await self._rows.read_cursor(LEASE_NAME))
+        return catalog, await in_thread(read_state, self._options.secret_keys[1])

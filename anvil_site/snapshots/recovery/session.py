@@ -1,0 +1,37 @@
+"""Locks the stores of this node and opens its databases for a recovery."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+
+from anvil_site.configuration.options import Options
+from anvil_site.databases.database_access import install_deployment, open_databases, point_django_at, urls_by_alias
+from anvil_site.databases.given_databases import require_fit
+from anvil_site.node.drives.stores import StorageLock, load_identity
+from anvil_site.node.state.primary_store import find_layout
+from anvil_site.snapshots.local_files import StorePath
+from anvil_site.snapshots.reading import LocalShardFiles, finished_prefixes
+from anvil_site.snapshots.recovery.procedure import Recovery, Request, no_snapshot
+
+
+@contextmanager
+def recovery_on_this_node(
+    options: Options, stores: Sequence[StorePath], request: Request, say: Callable[[str], None]
+) -> Iterator[Recovery]:
+    """Raise `StorageError` if the node is running, `BackupFailed` if there is nothing to recover from."""
+    # In a cluster, a node without a snapshot still has shards to report, and the others wait for it.
+    is_alone = options.embedded_database or options.cluster_secret is None
+    if not stores or (is_alone and not finished_prefixes(LocalShardFiles(stores))):
+        raise no_snapshot(options.storage_paths)
+    lock = StorageLock(options.storage_paths)
+    try:
+        opened = open_databases(options, may_make=True)
+        urls = urls_by_alias(opened)
+        if not options.embedded_database:
+            require_fit(urls)
+        point_django_at(urls)
+        install_deployment(opened)
+        yield Recovery(opened, load_identity(find_layout(options.storage_paths)).node_id, stores, request, say)
+    finally:
+        lock.release()

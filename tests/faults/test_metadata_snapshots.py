@@ -1,0 +1,276 @@
+"""Metadata snapshots and `anvil recover` on one node with three stores: damage, lost stores, kills and mistakes."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+import shutil
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from anvil_site.snapshots.catalog import LEASE_NAME
+from anvil_site.snapshots.layout import SnapshotLayout
+from dataplane.contracts import BlobRecord, Encryption, Profile, StoreRecord
+from dataplane.shards.blob_ids import recoded_id
+from dataplane.shards.files import StoreDirectory
+from dataplane.shards.frames import unpack_header
+from dataplane.shards.identity import prepare_store
+from dataplane.shards.recoding import recode_shards
+from dataplane.transport.local import LocalTransport
+from tests.integration.node.conftest import Node
+from tests.support import postgres, snapshots
+from tests.support.crashes.crash_load import content
+from tests.support.first_app import app_of, first_app
+from tests.support.metadata import rows
+from tests.support.postgres import Databases
+from tests.support.snapshots import POLL_SECONDS, read_catalog, recover, snapshot_files
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.timeout(900)
+
+BODIES = {"small": b"kept in its row", "large": content("large", 1_500_000), "newest": b"only in the newest snapshot"}
+
+
+@dataclass(frozen=True)
+class Site:
+    """The stores of a stopped node. They hold two snapshots; only the newer one has the object `newest`."""
+
+    directory: Path
+    options: Mapping[str, str]
+    issued: Mapping[str, str]
+    snapshots: tuple[SnapshotLayout, ...] = ()
+    store_count: int = 3
+
+    @property
+    def stores(self) -> list[Path]:
+        return [self.directory / f"d{number}" for number in range(1, self.store_count + 1)]
+
+    def environ(self, databases: Databases, **options: str) -> dict[str, str]:
+        paths = ",".join(map(str, self.stores))
+        return {**self.options, **snapshots.database_options(databases), "STORAGE_PATH": paths, **options}
+
+    def shards_of(self, snapshot: SnapshotLayout) -> list[Path]:
+        return snapshot_files(self.stores, f"{snapshot.prefix}000001")
+
+    @contextmanager
+    def running(self, databases: Databases, **options: str) -> Iterator[Node]:
+        node = Node(self.stores[0], self.environ(databases, **options))
+        try:
+            node.wait_ready()
+            yield node
+        finally:
+            node.stop()
+
+    def read_all(self, node: Node) -> dict[str, bytes]:
+        s3 = app_of(node, self.issued).s3()
+        keys = [entry["Key"] for entry in s3.list_objects_v2(Bucket="data")["Contents"]]
+        return {key: s3.get_object(Bucket="data", Key=key)["Body"].read() for key in keys}
+
+
+@pytest.fixture(scope="module")
+def original(tmp_path_factory: pytest.TempPathFactory) -> Site:
+    site = Site(tmp_path_factory.mktemp("original"), snapshots.snapshot_options(), {})
+    with postgres.test_cluster().databases() as databases, site.running(databases) as node:
+        issued = first_app(node)
+        s3 = app_of(node, issued).s3()
+        s3.create_bucket(Bucket="data")
+        for key in ("small", "large"):
+            s3.put_object(Bucket="data", Key=key, Body=BODIES[key])
+        older = snapshots.wait_for_snapshot(databases).kept[-1]
+        saved = {file: file.read_bytes() for file in snapshot_files(site.stores, older.prefix)}
+        s3.put_object(Bucket="data", Key="newest", Body=BODIES["newest"])
+        snapshots.wait_for_snapshot(databases)
+        snapshots.block_snapshots(databases)
+        previous, newer = read_catalog(databases).kept
+    # The number of snapshots in between depends on timing, so the older one is put in the place of the last of them.
+    for file in snapshot_files(site.stores, previous.prefix):
+        file.unlink()
+    for file, data in saved.items():
+        file.write_bytes(data)
+    return replace(site, issued=issued, snapshots=(older, newer))
+
+
+@pytest.fixture
+def site(original: Site, tmp_path: Path) -> Site:
+    for store in original.stores:
+        shutil.copytree(store, tmp_path / store.name, ignore=shutil.ignore_patterns("run"))
+    return replace(original, directory=tmp_path)
+
+
+def keys_in(databases: Databases) -> set[str]:
+    return {key for (key,) in rows(databases.regional_url, "SELECT key FROM object_version")}
+
+
+def test_the_stores_hold_two_encrypted_snapshots(site: Site, databases: Databases) -> None:
+    listed, _ = recover(site.environ(databases), "--list", status=0)
+    assert [row["snapshot"] for row in listed] == [snapshot.name for snapshot in reversed(site.snapshots)]
+    assert not any(b"control_tenant" in file.read_bytes() for file in snapshot_files(site.stores))
+
+
+def test_mistakes_are_refused_and_change_nothing(site: Site, databases: Databases, tmp_path: Path) -> None:
+    def refusal(*flags: str, **options: str) -> str:
+        return recover(site.environ(databases, **options), *flags, status=1)[1]
+
+    assert "is a different one" in refusal(ANVIL_SECRET_ENCRYPTION_KEY=secrets.token_hex(32))
+    assert "Set REGION=us-east-1" in refusal(REGION="elsewhere")
+    assert "No metadata snapshot was found" in refusal(STORAGE_PATH=str(tmp_path / "unmounted"))
+    assert site.snapshots[1].name in refusal("--snapshot", "20200101T000000Z")
+    assert "leave out --region-only" in refusal("--region-only")
+    rows(databases.global_url, "INSERT INTO control_region VALUES (1, 'in-use', 1) RETURNING id")
+    assert "The global database is not empty" in refusal()
+    rows(databases.regional_url, "INSERT INTO lease VALUES ('usage', 'a node', 1, now()) RETURNING name")
+    assert "The regional database is not empty" in refusal()
+    assert rows(databases.regional_url, "SELECT to_regclass('recovery')") == [(None,)]
+    assert rows(databases.global_url, "SELECT name FROM control_region") == [("in-use",)]
+
+
+def test_a_lost_first_store_and_a_damaged_descriptor_lose_nothing(site: Site, databases: Databases) -> None:
+    shutil.rmtree(site.stores[0])
+    snapshots.flip_byte(snapshot_files([site.stores[1]], f"{site.snapshots[1].prefix}000000")[0])
+
+    report, _ = recover(site.environ(databases), status=0)
+
+    assert (report["snapshot"], report["degraded_blobs"], report["missing_stores"]) == (site.snapshots[1].name, 1, [1])
+    with site.running(databases) as node:
+        assert site.read_all(node) == BODIES
+        assert "Another node" in recover(site.environ(databases), status=1)[1]
+
+
+def test_a_damaged_snapshot_is_rebuilt_from_parity_or_skipped(site: Site) -> None:
+    older, newer = site.snapshots
+    first, second, _ = sorted(site.shards_of(newer), key=lambda file: file.suffix)
+    snapshots.flip_byte(first)
+    with postgres.test_cluster().databases() as databases:
+        assert recover(site.environ(databases), status=0)[0]["snapshot"] == newer.name
+        assert keys_in(databases) == set(BODIES)
+
+    snapshots.flip_byte(second)
+    with postgres.test_cluster().databases() as databases:
+        report, messages = recover(site.environ(databases), status=4)
+        assert (report["snapshot"], report["skipped_snapshots"]) == (older.name, 1)
+        assert f"The snapshot {newer.name} cannot be used" in messages
+        assert keys_in(databases) == {"small", "large"}
+        assert [snapshot.prefix for snapshot in read_catalog(databases).kept] == [older.prefix]
+
+
+def test_a_killed_recovery_is_finished_by_the_next_run(site: Site, databases: Databases) -> None:
+    environ = site.environ(databases)
+    with psycopg.connect(databases.regional_url) as obstacle:
+        obstacle.execute("LOCK TABLE version_part")
+        with snapshots.start_recover(environ) as process:
+            waiting = "SELECT FROM pg_locks WHERE relation = 'version_part'::regclass AND NOT granted"
+            wait_until(lambda: rows(databases.regional_url, waiting), "it is loading the regional tables")
+            process.kill()
+    assert rows(databases.global_url, "SELECT name FROM control_bucket") == [("data",)]
+    assert "Run `anvil recover` again" in snapshots.refused_start(Node(site.stores[0], environ))
+
+    recover(environ, status=0)
+
+    assert keys_in(databases) == set(BODIES)
+    with postgres.test_cluster().databases() as other:  # Now only the regional database is lost.
+        environ = site.environ(Databases(databases.global_url, other.regional_url))
+        assert "The regional database is empty" in snapshots.refused_start(Node(site.stores[0], environ))
+        assert "add --region-only" in recover(environ, status=1)[1]
+        recover(environ, "--region-only", status=0)
+        assert keys_in(other) == set(BODIES)
+
+
+async def re_encode(stores: Sequence[Path]) -> None:
+    """Do to the only blob what a rebalance does a minute after three stores were added."""
+    files = sorted(snapshots.object_files(stores), key=lambda file: file.suffix)
+    header = unpack_header(files[0].read_bytes())
+    stripes, numbers = header.stripes, tuple(stores.index(file.parents[3]) for file in files)
+    old = BlobRecord(header.blob_id, stripes.size, stripes.profile, stripes.segment_bytes, numbers, Encryption("", b""))
+    new = replace(old, profile=Profile(4, 2), stores=tuple(range(6)), coded_as=recoded_id(old.id))
+    records = [StoreRecord(number, prepare_store(path).id, "node") for number, path in enumerate(stores)]
+    transport = LocalTransport([(each, StoreDirectory(each.number, stores[each.number], each.id)) for each in records])
+    try:
+        await recode_shards(transport, old, new, prove=lambda *_: None, pace=lambda _: asyncio.sleep(0))
+    finally:
+        transport.close()
+    for file in files:
+        file.unlink()
+
+
+def test_shards_that_were_re_encoded_onto_new_stores_are_adopted(site: Site, databases: Databases) -> None:
+    grown = replace(site, store_count=6)
+    asyncio.run(re_encode(grown.stores))
+
+    report, _ = recover(grown.environ(databases), status=0)
+
+    assert (report["moved_blobs"], report["degraded_blobs"], report["unknown_files"]) == (1, 0, 0)
+    with grown.running(databases) as node:
+        assert grown.read_all(node) == BODIES
+
+
+def test_a_node_on_an_empty_database_keeps_the_lost_one_s_snapshots(site: Site, databases: Databases) -> None:
+    before = {file: file.read_bytes() for file in [*snapshot_files(site.stores), *snapshots.object_files(site.stores)]}
+    options = {"ALLOW_EMPTY_DATABASE": "true", "ORPHAN_GRACE_SECONDS": "0", "SWEEP_INTERVAL_SECONDS": "1"}
+    with postgres.test_cluster().databases() as empty, site.running(empty, **options) as node:
+        for _ in range(3):
+            snapshots.wait_for_snapshot(empty)
+        assert "Stores hold data that the database does not know" in node.log.read_text()
+    assert {file: file.read_bytes() for file in before} == before
+
+    assert "snapshots of more than one database" in recover(site.environ(databases), status=1)[1]
+    recover(site.environ(databases), "--snapshot", site.snapshots[1].name, status=0)
+    assert keys_in(databases) == set(BODIES)
+
+
+def test_a_kill_during_a_snapshot_loses_and_leaks_nothing(site: Site, databases: Databases) -> None:
+    recover(site.environ(databases), status=0)
+    before = snapshot_files(site.stores)
+    with site.running(databases, ANVIL_FAILPOINTS="shards.published=kill@2") as node:
+        wait_until(lambda: "Steward exited" in node.log.read_text(), "the steward was killed")
+    assert set(before) < set(snapshot_files(site.stores))
+    with postgres.test_cluster().databases() as other:
+        assert recover(site.environ(other), status=0)[0]["snapshot"] == site.snapshots[1].name
+
+    rows(databases.regional_url, "UPDATE lease SET expires = now() WHERE name = %s RETURNING name", [LEASE_NAME])
+    with site.running(databases):
+        snapshots.wait_for_snapshot(databases)
+        snapshots.block_snapshots(databases)
+    kept = read_catalog(databases).kept
+    assert len(kept) == 2
+    assert snapshot_files(site.stores) == sorted(f for each in kept for f in snapshot_files(site.stores, each.prefix))
+
+
+def test_an_idle_node_makes_snapshots_only_to_replace_damaged_ones(site: Site, databases: Databases) -> None:
+    def newest() -> SnapshotLayout:
+        return read_catalog(databases).kept[-1]
+
+    def replacement_of(damaged: SnapshotLayout) -> SnapshotLayout:
+        wait_until(lambda: newest() != damaged, "the snapshot was replaced", pause_seconds=POLL_SECONDS)
+        return newest()
+
+    def heartbeats_since_snapshot() -> float:
+        query = "SELECT extract(epoch FROM max(last_seen_at))::float8 FROM control_store"
+        [(seen,)] = rows(databases.global_url, query)
+        return float(seen - (read_catalog(databases).started_at or seen))
+
+    recover(site.environ(databases), status=0)
+    options = {"REPAIR_GRACE_SECONDS": "4", "SCRUB_INTERVAL_SECONDS": "1", "SWEEP_INTERVAL_SECONDS": "1"}
+    with site.running(databases, ORPHAN_GRACE_SECONDS="0", **options) as node:
+        # PostgreSQL reports the changes of the node's start within ten seconds. Nothing but heartbeats follows.
+        wait_until(lambda: heartbeats_since_snapshot() > 12, "no snapshot is made", pause_seconds=POLL_SECONDS)
+        assert snapshots.snapshot_age(node) == 0
+        assert not rows(databases.regional_url, "SELECT FROM lease WHERE cursor #> '{last,counts}' ? 'foreign'")
+
+        idle = newest()
+        snapshots.flip_byte(site.shards_of(idle)[0])
+        repaired = replacement_of(idle)
+        assert str(repaired.profile) == "2+1"
+
+        shutil.rmtree(site.stores[2])
+        assert (str(replacement_of(repaired).profile), newest().stores.count(3)) == ("1+1", 0)
+
+        for store in site.stores[:2]:
+            (store / "store.json").unlink()
+        app_of(node, site.issued).s3().create_bucket(Bucket="unsaved")
+        wait_until(lambda: snapshots.snapshot_age(node) > 2, "the age grows while snapshots fail")
+        wait_until(lambda: "No metadata snapshot was written" in node.log.read_text(), "the failure is logged")
