@@ -72,6 +72,27 @@ async def test_a_shard_that_another_node_lost_comes_back_there(region: Region) -
     await require_whole(region, blob)
 
 
+@pytest.mark.parametrize(("reason", "is_scanned"), [("missing", True), ("owed", False)])
+async def test_a_shard_that_vanished_on_another_node_asks_for_a_scan_of_its_store(
+    region: Region, reason: str, is_scanned: bool
+) -> None:
+    blob = await put(region)
+    index, number = far_shard(blob)
+    [file] = region.nodes[f"n{number}"].shard_files()
+    file.unlink()
+    requested: list[int] = []
+    job = RepairBlob(
+        Rows(blob),
+        region.transport,
+        region.conditions,
+        Throttle(RATE),
+        bytes_per_second=RATE,
+        on_missing=requested.append,
+    )
+    await job.run({"blob_id": str(blob.id), "shards": {str(index): reason}})
+    assert requested == ([number] if is_scanned else [])
+
+
 async def test_shards_of_a_node_that_is_gone_move_to_others(region: Region) -> None:
     blob = await put(region)
     index, number = far_shard(blob)
