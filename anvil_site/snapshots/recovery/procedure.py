@@ -7,13 +7,14 @@ a transaction that can be repeated, and the last one drops the staging tables, s
 from __future__ import annotations
 
 import socket
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 
 from psycopg import IsolationLevel
 
-from anvil_site.backup.instant import connected, take_time
+from anvil_site.backup.instant import Connection, connected, take_time
 from anvil_site.backup.target import BackupFailed
 from anvil_site.configuration.options import Options
 from anvil_site.databases.database_access import urls_by_alias
@@ -72,15 +73,20 @@ class Recovery:
         is_alone = newest is not None and not _missing_nodes(newest.stores, [self._node])
         self._begin()
         self._report(share_snapshots=not is_alone)
-        with connected(self._urls[REGIONAL_ALIAS]) as guard:
-            take_time(guard)
+        with self._transaction() as guard:
             staging.lock(guard)
             return self._finish(show_lost)
 
-    def _begin(self) -> None:
+    @contextmanager
+    def _transaction(self) -> Iterator[Connection]:
+        """Open a regional transaction that sees what other nodes commit while it waits for the lock."""
         with connected(self._urls[REGIONAL_ALIAS]) as regional:
             regional.isolation_level = IsolationLevel.READ_COMMITTED
             take_time(regional)
+            yield regional
+
+    def _begin(self) -> None:
+        with self._transaction() as regional:
             if staging.is_under_way(regional):
                 return
             staging.lock(regional)
@@ -104,8 +110,7 @@ class Recovery:
             return loaded
 
     def _report(self, *, share_snapshots: bool) -> None:
-        with connected(self._urls[REGIONAL_ALIAS]) as regional:
-            take_time(regional)
+        with self._transaction() as regional:
             staging.lock(regional, shared=True)
             self._check_databases()  # Another node may have finished in the meantime.
             count = staging.report_shards(regional, self._node, self._stores)
