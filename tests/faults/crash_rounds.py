@@ -23,6 +23,7 @@ from tests.faults.mortal_node import MortalNode
 from tests.support.crashes.crash_judgement import Judge
 from tests.support.crashes.crash_load import PLAIN, Ledgers, Load
 from tests.support.metadata import assert_consistent, rows
+from tests.support.snapshots import object_files
 from tests.support.waiting import wait_until
 
 SWEEP_SECONDS = 180.0
@@ -115,7 +116,7 @@ class CrashRounds(MortalNode):
     def _files(self) -> set[tuple[int, str]]:
         """Store number and name of every shard file; nothing is being written."""
         numbers = {Path(store["path"]): store["number"] for store in self._node.description["stores"]}
-        return {(numbers[path], file.name) for path in self._paths for file in path.glob("shards/*/*/*")}
+        return {(numbers[path], file.name) for path in self._paths for file in object_files([path])}
 
     def _named_files(self) -> set[tuple[int, str]]:
         blobs = rows(self._regional_url(), "SELECT coalesce(coded_as, id), stores FROM blob")

@@ -227,6 +227,7 @@ def test_a_kill_during_a_snapshot_loses_and_leaks_nothing(site: Site, databases:
     before = snapshot_files(site.stores)
     with site.running(databases, ANVIL_FAILPOINTS="shards.published=kill@2") as node:
         wait_until(lambda: "Steward exited" in node.log.read_text(), "the steward was killed")
+        node.kill()
     assert set(before) < set(snapshot_files(site.stores))
     with postgres.test_cluster().databases() as other:
         assert recover(site.environ(other), status=0)[0]["snapshot"] == site.snapshots[1].name

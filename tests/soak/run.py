@@ -43,6 +43,8 @@ NODE_OPTIONS = {
     "SCRUB_INTERVAL_SECONDS": str(SCRUB_SECONDS),
     "SWEEP_INTERVAL_SECONDS": "60",
     "ORPHAN_GRACE_SECONDS": "60",
+    # The first snapshots would come after the warm-up, and their files and buffers would look like a leak.
+    "METADATA_SNAPSHOT_INTERVAL_SECONDS": "0",
     "METADATA_CACHE_TTL_SECS": "20",
     "EMBEDDED_DATABASE_SETTINGS": "checkpoint_timeout=30s",
 }

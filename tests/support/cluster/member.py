@@ -25,6 +25,7 @@ from tests.integration.node.conftest import Node
 from tests.support.cluster.network import Host
 from tests.support.node_process import PRESENT, free_ports, is_alive
 from tests.support.s3_node import App
+from tests.support.snapshots import object_files
 from tests.support.waiting import wait_until
 
 API_PORT, ADMIN_PORT, CLUSTER_PORT = 50051, 50052, 7443
@@ -150,9 +151,9 @@ class Member:
 
     @property
     def shards(self) -> list[Path]:
-        """Its shard files, of all its stores."""
+        """The shard files of objects, in all its stores."""
         stores = self.options.get("STORAGE_PATH", str(self.directory)).split(",")
-        return sorted(file for store in stores for file in Path(store).glob("shards/*/*/*.*"))
+        return sorted(object_files(map(Path, stores)))
 
 
 @contextmanager
