@@ -21,6 +21,7 @@ from dataplane.transport.base import StoreFailed
 Result = TypeVar("Result")
 
 HANGS_AFTER_SECONDS = 1.0
+WRITES_HANG_AFTER_SECONDS = 10.0
 
 
 class Lane:
@@ -41,12 +42,20 @@ class Lane:
         self.reads = AnswerTimes()
         self._reading: dict[int, float] = {}
         """When each reading thread that is at work began its job."""
+        self._writing: dict[int, float] = {}
+        self._written_at = 0.0
 
     @property
     def hangs(self) -> bool:
         """True while a read has been under way for longer than a drive that works takes."""
         late = time.monotonic() - HANGS_AFTER_SECONDS
         return any(began < late for began in list(self._reading.values()))
+
+    @property
+    def writes_hang(self) -> bool:
+        """Whether writes have been under way for long and none has ended. Such a drive may still serve reads."""
+        late = time.monotonic() - WRITES_HANG_AFTER_SECONDS
+        return self._written_at < late and any(began < late for began in list(self._writing.values()))
 
     @property
     def busy(self) -> bool:
@@ -56,18 +65,25 @@ class Lane:
     async def read(self, job: Callable[[], Result]) -> Result:
         """Runs `job` in a thread. Raises `StoreFailed` where the lane is full or too slow."""
         with self.reads.waiting():
-            return await self._run(self._read, lambda: self._watched(job))
+            return await self._run(self._read, lambda: self._watched(job, self._reading))
 
-    def _watched(self, job: Callable[[], Result]) -> Result:
+    @staticmethod
+    def _watched(job: Callable[[], Result], began_at: dict[int, float]) -> Result:
         thread = threading.get_ident()
-        self._reading[thread] = time.monotonic()
+        began_at[thread] = time.monotonic()
         try:
             return job()
         finally:
-            del self._reading[thread]
+            del began_at[thread]
 
     async def write(self, job: Callable[[], Result]) -> Result:
-        return await self._run(self._write, job)
+        return await self._run(self._write, lambda: self._watched_write(job))
+
+    def _watched_write(self, job: Callable[[], Result]) -> Result:
+        try:
+            return self._watched(job, self._writing)
+        finally:
+            self._written_at = time.monotonic()
 
     def share(self, parts: Sequence[Callable[[], Result]]) -> list[Result]:
         """Called by a job that waits for the drive several times: side by side while it is the only one, else in turn,

@@ -127,13 +127,15 @@ class LocalTransport:
         if fresh:
             self._probes.look_again()
         spaces = await self.spaces()
-        return [
+        working = [
             record
             for number, record in self._records.items()
             if isinstance(space := spaces.get(number), StoreSpace)
             and not record.read_only
             and space.free_bytes >= needed_bytes
         ]
+        # Where all drives stall together, waiting for them is better than refusing the write.
+        return [record for record in working if not self._lanes[record.number].writes_hang] or working
 
     def obey(self, conditions: Mapping[int, StoreCondition]) -> None:
         """What the control plane says of the stores, from now on. Nothing is waited for from a removed one."""
