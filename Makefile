@@ -193,6 +193,14 @@ crash: $(DEV_STAMP) ## Kill parts of a loaded node again and again and read ever
 	$(BIN)/python -m tests.faults.crash_rounds --rounds $(ROUNDS) --stores 6 $(ARGS)
 	$(BIN)/python -m tests.faults.crash_rounds --rounds $$(( ($(ROUNDS) + 4) / 5 )) --stores 1 $(ARGS)
 
+.PHONY: drive-proof
+drive-proof: $(DEV_STAMP) ## Destroy every pair of a loaded node's drives in turn, and see that nothing is lost
+	@$(BIN)/pytest -q -s tests/faults/proof_of_drive_loss.py $(ARGS)
+
+.PHONY: mirror-cost
+mirror-cost: $(DEV_STAMP) ## Measure what the database's mirrors cost, and the time of a recovery: ARGS="--help"
+	$(BIN)/python -m tests.performance.mirror_cost $(ARGS)
+
 .PHONY: limits
 limits: $(SERVE_STAMP) ## Load fresh nodes to their bounds and check memory, latencies and drains: ARGS="--help"
 	$(BIN)/python -m tests.performance.limits $(ARGS)
@@ -218,11 +226,12 @@ MINUTES ?= 30
 cluster-proof: $(DEV_STAMP) system-packages ## Kill, cut off, add and drain nodes under load, and see that nothing is lost
 	@$(BIN)/pytest -q -s tests/cluster/proof_of_losses.py tests/cluster/proof_of_growth.py tests/cluster/proof_of_node_changes.py $(ARGS)
 
-# A commit, tag or branch; by default the latest of tests/upgrade/releases.txt.
+# A commit, tag or branch; by default `upgrade` takes all of tests/upgrade/releases.txt, and the others the latest.
 FROM ?=
 .PHONY: upgrade
-upgrade: $(DEV_STAMP) ## Fill a node of a released version, upgrade it, compare everything: make upgrade FROM=cf1e570
-	UPGRADE_FROM=$(FROM) UPGRADE_STORES=6,1 $(BIN)/pytest -q tests/upgrade $(ARGS)
+upgrade: $(DEV_STAMP) ## Fill a node of each released version, upgrade it, compare everything; of one: FROM=cf1e570
+	for release in $(or $(FROM),$$(awk '/^[0-9a-f]/ {print $$1}' tests/upgrade/releases.txt)); do \
+		UPGRADE_FROM=$$release UPGRADE_STORES=6,1 $(BIN)/pytest -q tests/upgrade $(ARGS); done
 
 .PHONY: rolling-upgrade
 rolling-upgrade: $(DEV_STAMP) system-packages ## Upgrade three nodes of a released version under load, one after the other
