@@ -6,6 +6,7 @@ no connection.
 
 from __future__ import annotations
 
+import contextlib
 import importlib.util
 import os
 import sys
@@ -23,6 +24,8 @@ from anvil_site.configuration.option_rows import BadOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import ALIAS_BY_APP_LABEL, alias_of
+from anvil_site.drive_calls import TIMEOUT_SECONDS, on_drives
+from anvil_site.layout import StorageError
 
 TAG = "anvil"
 _POSTGRESQL = "django.db.backends.postgresql"
@@ -71,19 +74,29 @@ def _is_weak(secret: str | bytes) -> bool:
 
 
 def check_storage_paths(**_: Any) -> list[checks.CheckMessage]:
-    """E002 for a storage path that exists and cannot be used. One that does not exist is made at the first start."""
+    """E002 for a storage path that exists and cannot be used. One that does not exist is made at the first start.
+
+    A store that has failed is no error while the node has others: it starts without it.
+    """
     try:
-        options = load_options(os.environ)
+        paths = load_options(os.environ).storage_paths
     except BadOptions:
         return []
+    reasons = {path: found for path, found in on_drives(paths, unusable).items() if found and isinstance(found, str)}
+    if reasons and len(reasons) < len(paths):
+        from anvil_site.node.state.survey import take_survey  # noqa: PLC0415 - needed in this case only
+
+        with contextlib.suppress(StorageError):
+            record = take_survey(paths, TIMEOUT_SECONDS).record
+            known = record.stores.values() if record is not None else ()
+            reasons = {path: reason for path, reason in reasons.items() if str(path) not in known}
     return [
         checks.Error(
             f"The storage path {path} {reason}.",
             hint="Make it readable and writable for the account that runs Anvil.",
             id="anvil.E002",
         )
-        for path in options.storage_paths
-        if (reason := unusable(path))
+        for path, reason in reasons.items()
     ]
 
 

@@ -60,6 +60,12 @@ def unprivileged_account() -> Account | None:
     raise LookupError("this machine has neither an account 'anvil' nor 'nobody'")
 
 
+def account_of(path: Path) -> Account | None:
+    """Return the owner of `path` if this process is root and the owner is not: files there must stay the owner's."""
+    status = path.stat()
+    return Account(str(status.st_uid), status.st_uid, status.st_gid) if os.geteuid() == 0 and status.st_uid else None
+
+
 def can_traverse(path: Path, account: Account) -> bool:
     """Whether `account` can pass every directory above `path` by the plain mode bits."""
     for parent in path.resolve().parents:

@@ -1,4 +1,4 @@
-"""Where things lie in the first storage path. Names only; makes and reads nothing."""
+"""The names of the node's own files in its primary store. Nothing is created or read here."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ class StorageError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """`root` is the first entry of STORAGE_PATH; it is a store as well (`store.json`, `shards/`, `tmp/`)."""
+    """`root` is the primary store, at first the first entry of STORAGE_PATH. It also holds shards."""
 
     root: Path
 
@@ -20,6 +20,21 @@ class Layout:
     def postgres(self) -> Path:
         """The embedded database."""
         return self.root / "postgres"
+
+    @property
+    def control_file(self) -> Path:
+        """The embedded database cannot be used without this file."""
+        return self.postgres / "data" / "global" / "pg_control"
+
+    @property
+    def restoring(self) -> Path:
+        """The embedded database while it is rebuilt from a mirror."""
+        return self.root / "postgres.restoring"
+
+    @property
+    def set_aside(self) -> Path:
+        """Outdated databases and secrets, which are never used and which only an operator deletes."""
+        return self.root / "set-aside"
 
     @property
     def secrets(self) -> Path:

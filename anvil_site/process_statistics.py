@@ -25,10 +25,15 @@ class ProcessStatistics:
 
 
 def node_processes(supervisor_pid: int) -> Iterator[ProcessStatistics]:
-    """The supervisor, its workers and steward by their names, and `postgres` where the node runs one."""
+    """The supervisor, its workers and steward by their names, and `postgres` and `mirrors` where it runs them."""
     own = _read(supervisor_pid)
     if own is not None:
         yield ProcessStatistics("supervisor", own.resident_bytes, own.cpu_seconds)
+    threads = (int(name) for name in _thread_ids(supervisor_pid) if int(name) != supervisor_pid)
+    programs = [found for thread in threads for pid in _children(supervisor_pid, thread) if (found := _read(pid))]
+    if receivers := [program for program in programs if program.name == "pg_receivewal"]:
+        resident_bytes = sum(receiver.resident_bytes for receiver in receivers)
+        yield ProcessStatistics("mirrors", resident_bytes, sum(receiver.cpu_seconds for receiver in receivers))
     for pid in _children(supervisor_pid):
         process = _read(pid)
         if process is None:
@@ -91,8 +96,15 @@ def _stat_fields(pid: int) -> list[str]:
     return Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
 
 
-def _children(pid: int) -> list[int]:
+def _thread_ids(pid: int) -> list[str]:
     try:
-        return [int(child) for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+        return os.listdir(f"/proc/{pid}/task")
+    except OSError:
+        return []
+
+
+def _children(pid: int, thread: int | None = None) -> list[int]:
+    try:
+        return [int(child) for child in Path(f"/proc/{pid}/task/{thread or pid}/children").read_text().split()]
     except OSError:
         return []

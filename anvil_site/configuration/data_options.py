@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from pathlib import Path
+from typing import Literal
 
 from anvil_site.configuration import option_kinds as kinds
 from anvil_site.configuration.option_rows import option as _option
@@ -15,8 +16,16 @@ class DataOptions:
         "STORAGE_PATH",
         kinds.list_of(kinds.PATH),
         "./anvil-data",
-        "Data directories, one for each drive, comma separated. The first also holds the node's identity, the "
-        "embedded database and generated secrets.",
+        "Data directories, one for each drive, comma separated. One of them, the primary store, also holds the "
+        "node's identity, the embedded database and generated secrets: the first one, until its drive fails.",
+    )
+    embedded_database_mirrors: Literal["auto", "off"] | tuple[Path, ...] = _option(
+        "EMBEDDED_DATABASE_MIRRORS",
+        kinds.MIRRORS,
+        "auto",
+        "Where the embedded database is mirrored. auto: on as many other stores as objects have parity shards. Paths "
+        "of STORAGE_PATH, comma separated, such as those of SSDs: each holds a mirror or the database itself. off: "
+        "nowhere, so that the loss of the primary store loses all metadata.",
     )
     region: str = _option("REGION", kinds.REGION, "us-east-1", "The region this node serves.")
     global_database_url: str | None = _option(

@@ -70,6 +70,11 @@ def contradictions(options: Options) -> list[str]:
             f"TRANSFER_MEMORY: {options.transfer_memory_bytes} bytes are fewer than eight segments (SEGMENT_BYTES is "
             f"{options.segment_bytes}); a large upload and a download would not fit at the same time"
         )
+    if not isinstance(mirrors := options.embedded_database_mirrors, str):
+        strangers = [path for path in mirrors or () if path not in options.storage_paths]
+        problems += [f"EMBEDDED_DATABASE_MIRRORS: {path} is not one of the paths in STORAGE_PATH" for path in strangers]
+        if len(set(mirrors or ())) == 0:
+            problems.append("EMBEDDED_DATABASE_MIRRORS: names no storage path; write auto or off")
     return problems + _path_problems(options.storage_paths)
 
 

@@ -213,6 +213,15 @@ def _path(text: str) -> Path:
         raise ValueError("begins with the home directory of a user that is not known here") from None
 
 
+def _mirrors(text: str) -> Any:
+    word = text.strip().lower()
+    if word in ("auto", "off"):
+        return word
+    if word in ("true", "false", "on", "no", "yes", "none") or word.isdigit():
+        raise ValueError("is neither auto nor off nor a list of storage paths")
+    return list_of(PATH).parse(text)
+
+
 def _region(text: str) -> str:
     if not _REGION.fullmatch(text):
         raise ValueError("is not a region name: lower-case letters, digits and hyphens, at most 63")
@@ -294,6 +303,7 @@ SERVER_URL = Kind("URL", _server_url)
 DATABASE_URL = Kind("PostgreSQL URL", _database_url)
 REDIS_URL = Kind("Redis URL", _redis_url)
 PATH = Kind("path", _path)
+MIRRORS = Kind("auto, off or comma-separated list of path", _mirrors)
 REGION = Kind("region name", _region)
 DOMAIN = Kind("domain", _domain)
 NETWORK = Kind("IP address or network", _network)

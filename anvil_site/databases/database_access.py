@@ -6,10 +6,10 @@ Called by `cli.py` before a command that needs a database; a node's own processe
 
 from __future__ import annotations
 
-import atexit
 import os
 import sys
 from collections.abc import Callable, Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from anvil_site.configuration.option_sources import load_options
@@ -20,9 +20,6 @@ from anvil_site.databases.mirrors.status import read_database_status
 from anvil_site.databases.postgres import (
     GLOBAL_DATABASE,
     REGIONAL_DATABASE,
-    EmbeddedPostgres,
-    create_databases,
-    is_made,
     running_socket_dir,
     socket_url,
 )
@@ -54,29 +51,24 @@ def open_databases(options: Options, *, may_make: bool = False) -> Options:
     layout = find_layout(options.storage_paths)
     socket_dir = running_socket_dir(layout.postgres)
     if socket_dir is None:
-        if not is_made(layout.postgres):
-            _before_it_is_made(options, may_make=may_make)
-        server = EmbeddedPostgres(layout.postgres)
-        server.start()
-        atexit.register(server.stop)
-        create_databases(server.url("postgres"))
-        socket_dir = server.socket_dir
+        layout, socket_dir = _run_database(options, may_make=may_make)
     return use_embedded(layout, socket_url(socket_dir, GLOBAL_DATABASE), socket_url(socket_dir, REGIONAL_DATABASE))
 
 
-def _before_it_is_made(options: Options, *, may_make: bool) -> None:
-    """An empty database answers every question, and wrongly where another path was meant."""
-    from anvil_site.node.drives.stores import refuse_misplaced  # noqa: PLC0415 - needed in this case only
+def _run_database(options: Options, *, may_make: bool) -> tuple[Layout, Path]:
+    from anvil_site.node.state.command_database import is_unused, run_database  # noqa: PLC0415 - only without a node
 
-    refuse_misplaced(options.storage_paths)
-    root = options.storage_paths[0]
-    if not may_make:
-        named = "" if os.environ.get("STORAGE_PATH") else ", which is the default here"
-        raise NothingThere(
-            f"No node has served the storage path {root}{named}. Set STORAGE_PATH to that of your node, or start a new "
-            "node there with `anvil serve`."
-        )
-    sys.stderr.write(f"anvil: No node has served the storage path {root} yet: making its database.\n")
+    if is_unused(options.storage_paths):
+        # An empty database answers every question, and wrongly where another path was meant.
+        root = options.storage_paths[0]
+        if not may_make:
+            named = "" if os.environ.get("STORAGE_PATH") else ", which is the default here"
+            raise NothingThere(
+                f"No node has served the storage path {root}{named}. Set STORAGE_PATH to that of your node, or start "
+                "a new node there with `anvil serve`."
+            )
+        sys.stderr.write(f"anvil: No node has served the storage path {root} yet: making its database.\n")
+    return run_database(options.storage_paths)
 
 
 def use_embedded(layout: Layout, global_url: str, regional_url: str) -> Options:

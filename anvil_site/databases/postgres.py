@@ -11,22 +11,26 @@ other path is changed.
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import fcntl
 import hashlib
 import importlib.util
 import os
+import re
 import shutil
 import signal
 import socket
 import subprocess
 import tempfile
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from urllib.parse import quote
 
 from anvil_site.child_process import Account, before_exec, can_traverse, unprivileged_account
+from anvil_site.databases.ballast import BALLAST_BYTES, free_ballast_if_needed
+from anvil_site.drive_calls import free_bytes
 from dataplane.failpoints import hit
 from dataplane.shards.durable_directory import make_durable_directory, sync_directory
 
@@ -43,6 +47,7 @@ _POLL_SECONDS = 0.005
 _LOCK_SECONDS = 20.0
 """An earlier server's shutdown checkpoint, or a command that runs the server for a moment."""
 _LOG_LIMIT_BYTES = 4 << 20
+_LOG_TAIL_BYTES = 8192
 
 SERVER_SETTINGS: Mapping[str, str] = {
     "listen_addresses": "",
@@ -96,6 +101,10 @@ class EmbeddedPostgresError(Exception):
     """The server cannot be installed, started or reached. `str()` says why and what to do."""
 
 
+class ServerFailed(EmbeddedPostgresError):
+    """The server does not start on its files, which may be damaged or on a full drive."""
+
+
 class EmbeddedPostgres:
     """A PostgreSQL server owned by this process: `start()` from the main thread, `stop()`, `url(database)`."""
 
@@ -109,6 +118,11 @@ class EmbeddedPostgres:
         self._settings = {**SERVER_SETTINGS, **(settings or {})}
         self._process: subprocess.Popen[bytes] | None = None
         self._lock_fd: int | None = None
+        self._log_start = 0
+
+    @property
+    def directory(self) -> Path:
+        return self._directory
 
     @property
     def pid(self) -> int | None:
@@ -125,15 +139,21 @@ class EmbeddedPostgres:
         """None while the server runs."""
         return None if self._process is None else self._process.poll()
 
-    def start(self, *, timeout_seconds: float = 120.0) -> None:
+    def send(self, sign: signal.Signals) -> None:
+        """Signal the server if it runs."""
+        if (process := self._process) is not None:
+            process.send_signal(sign)
+
+    def start(self, *, timeout_seconds: float = 120.0, before_launch: Callable[[], None] | None = None) -> None:
         """Initialises the cluster if there is none, starts the server, waits until it answers.
 
         Crash recovery may take longer than the deadline, as long as the server says that it goes on. Raises
-        `EmbeddedPostgresError`.
+        `EmbeddedPostgresError`. `before_launch` is called when the files exist and no other server uses them.
         """
         deadline = time.monotonic() + timeout_seconds
         binaries = find_binaries()
         account = self._account()
+        free_ballast_if_needed(self._directory)
         self._make_directories(account)
         search = account is not None and not all(
             can_traverse(path, account) for path in (self._data_dir, self._socket_dir / "x", binaries / "postgres")
@@ -144,8 +164,13 @@ class EmbeddedPostgres:
                 self._initialise(binaries, account, search=search, deadline=deadline)
             self._refuse_other_major_version()
             self._clear_stale_files()
+            if before_launch is not None:
+                before_launch()
             self._spawn(binaries, account, search=search)
             self._wait_until_ready(timeout_seconds)
+        except OSError as error:
+            self.stop(timeout_seconds=5.0)
+            raise self._failure(f"cannot use its files in {self._directory}: {error}.") from error
         except BaseException:
             self.stop(timeout_seconds=5.0)
             raise
@@ -163,10 +188,21 @@ class EmbeddedPostgres:
                         continue
             if process.poll() is None:
                 process.kill()
-                process.wait()
+                with contextlib.suppress(subprocess.TimeoutExpired):  # it may be stuck on a hung drive
+                    process.wait(5.0)
         if self._lock_fd is not None:
             os.close(self._lock_fd)
             self._lock_fd = None
+
+    def abandon(self) -> None:
+        """End the server without a checkpoint, and hardly wait for it: its drive has failed or hangs."""
+        if (process := self._process) is not None:
+            process.send_signal(signal.SIGQUIT)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(2.0)
+            process.kill()
+            self._process = None
+        self.stop()
 
     # -- start, step by step
 
@@ -224,7 +260,7 @@ class EmbeddedPostgres:
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
                 text=True,
-                env=_environment(),
+                env=program_environment(),
                 cwd=self._directory,
                 timeout=max(1.0, deadline - time.monotonic()),
                 preexec_fn=before_exec(signal.SIGKILL, account, search_all_paths=search),
@@ -239,7 +275,9 @@ class EmbeddedPostgres:
         sync_directory(self._directory)
 
     def _refuse_other_major_version(self) -> None:
-        found = (self._data_dir / "PG_VERSION").read_text().strip()
+        found = (self._data_dir / "PG_VERSION").read_text(errors="replace").strip()
+        if not found.isdigit():
+            raise self._failure(f"cannot use {self._data_dir}: its file PG_VERSION is damaged.")
         if found != str(MAJOR_VERSION):
             raise EmbeddedPostgresError(
                 f"{self._data_dir} was created by PostgreSQL {found}, and version {MAJOR_VERSION} is installed; dump "
@@ -274,7 +312,7 @@ class EmbeddedPostgres:
                 stdin=subprocess.DEVNULL,
                 stdout=log_fd,
                 stderr=log_fd,
-                env=_environment(),
+                env=program_environment(),
                 cwd=self._directory,
                 pass_fds=(self._lock_fd,),
                 start_new_session=True,  # a Ctrl-C in the terminal is for the supervisor, which stops us last
@@ -289,7 +327,9 @@ class EmbeddedPostgres:
         path = self._directory / "server.log"
         if path.exists() and path.stat().st_size > _LOG_LIMIT_BYTES:
             path.rename(path.with_suffix(".log.1"))
-        return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW, 0o600)
+        descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW, 0o600)
+        self._log_start = os.fstat(descriptor).st_size
+        return descriptor
 
     def _wait_until_ready(self, patience_seconds: float) -> None:
         """A server that recovers logs how far it is every 10 s. Stopped halfway, it would begin anew at the next start
@@ -301,9 +341,7 @@ class EmbeddedPostgres:
             if log.stat().st_size != logged_bytes:
                 deadline, logged_bytes = time.monotonic() + patience_seconds, log.stat().st_size
             if self._process.poll() is not None:
-                raise EmbeddedPostgresError(
-                    f"The embedded PostgreSQL exited with status {self._process.returncode}: {self._log_tail()}"
-                )
+                raise self._failure(f"exited with status {self._process.returncode}: {self._log_tail()}")
             try:
                 lines = pid_file.read_text().splitlines()
             except FileNotFoundError:
@@ -318,12 +356,28 @@ class EmbeddedPostgres:
             time.sleep(_POLL_SECONDS)
 
     def _log_tail(self) -> str:
+        """Return the last errors that this start has logged, or else its last lines, as one line."""
+        path = self._directory / "server.log"
         try:
-            with (self._directory / "server.log").open("rb") as log:
-                log.seek(max(0, log.seek(0, os.SEEK_END) - 2000))
-                return log.read().decode(errors="replace").strip()
+            with path.open("rb") as log:
+                start = log.seek(max(self._log_start, log.seek(0, os.SEEK_END) - _LOG_TAIL_BYTES))
+                lines = log.read().decode(errors="replace").splitlines()[start > self._log_start :]
         except OSError as error:
             return f"(no log: {error})"
+        errors = [line for line in lines if re.search(r"\b(FATAL|PANIC|DETAIL|HINT):", line)]
+        messages = (" ".join(line.rpartition("] ")[2].split()).rstrip(".") for line in (errors or lines)[-3:])
+        return f"{'; '.join(messages) or 'it logged nothing'} (see {path})."
+
+    def _failure(self, text: str) -> ServerFailed:
+        """Return the error for a start that failed. A full drive is named first, because it explains the rest."""
+        cause = ""
+        with contextlib.suppress(OSError):
+            if (free := free_bytes(self._directory)) < BALLAST_BYTES // 2:
+                cause = (
+                    f"The drive of {self._directory} is full ({free >> 20} MiB free): free at least "
+                    f"{BALLAST_BYTES >> 20} MiB there, without deleting any of the node's files. "
+                )
+        return ServerFailed(f"{cause}The embedded PostgreSQL {text}")
 
     def _cannot_run(self, error: Exception, account: Account | None, *, search: bool) -> EmbeddedPostgresError:
         text = f"Cannot start the embedded PostgreSQL: {str(error).rstrip('.')}."
@@ -413,7 +467,7 @@ def _default_socket_dir(directory: Path) -> Path:
     return Path(tempfile.gettempdir()) / f"anvil-{os.geteuid()}-{name}"
 
 
-def _environment() -> dict[str, str]:
+def program_environment() -> dict[str, str]:
     """Nothing of ours: PG* variables would change the server, and secrets have no place there."""
     return {"PATH": "/usr/bin:/bin", "LC_ALL": "C", "TZ": "UTC"}
 

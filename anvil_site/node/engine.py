@@ -11,7 +11,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import REGIONAL_ALIAS
 from anvil_site.node.cluster.peers import KnowPeers, region_transport
-from anvil_site.node.drives.database_room import kept_bytes, room_for_rows
+from anvil_site.node.drives.database_room import reserves_by_device, room_for_rows
 from anvil_site.node.drives.store_watch import StoreWatch
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
@@ -115,9 +115,10 @@ def _beside_database(options: Options, node: RunningNode) -> int | None:
 
 
 def _directories(options: Options, node: RunningNode) -> list[tuple[StoreRecord, StoreDirectory]]:
-    """Each store with its files. Those that share the drive of the embedded database leave it room."""
+    """Each store with its files. They leave room for the embedded database and its mirrors."""
     root = find_layout(options.storage_paths).root
-    reserve = {root.stat().st_dev: kept_bytes(root)} if node.embedded_database else {}
+    others = [path for path in options.storage_paths if path != root and options.embedded_database_mirrors != "off"]
+    reserve = reserves_by_device(root, others) if node.embedded_database else {}
     native = options.native_reads
     return [
         (store, StoreDirectory(store.number, Path(store.path), store.id, reserve_by_device=reserve, native=native))

@@ -1,7 +1,8 @@
 """The supervisor: makes everything ready that its children share, then keeps them running until told to stop.
 
-One thread and no event loop: it waits for signals, exits of children and their words on pipes. Children die with it
-(kernel's parent-death signal), so that a killed supervisor leaves nothing behind. Must not know S3.
+The main thread has no event loop: it waits for signals, exits of children and their words on pipes. Children die with
+it (kernel's parent-death signal), so that a killed supervisor leaves nothing behind. When the primary store fails, the
+supervisor ends its children and starts over on the other stores; clients wait at the listening sockets meanwhile.
 """
 
 from __future__ import annotations
@@ -24,22 +25,22 @@ from django.core.checks import run_checks
 from django.db import DatabaseError, connections
 
 from anvil_site import checks, logs, telemetry
+from anvil_site.configuration.option_checks import with_comments
 from anvil_site.configuration.option_rows import BadOptions
 from anvil_site.configuration.option_sources import load_options, option_text
 from anvil_site.configuration.options import Options
 from anvil_site.databases.database_access import install_deployment, point_django_at, urls_by_alias, use_embedded
 from anvil_site.databases.given_databases import UnfitDatabase, require_fit
+from anvil_site.databases.mirrors.primary import reports_damage
 from anvil_site.databases.postgres import (
     GLOBAL_DATABASE,
     REGIONAL_DATABASE,
-    EmbeddedPostgres,
     EmbeddedPostgresError,
-    create_databases,
 )
-from anvil_site.layout import StorageError
+from anvil_site.drive_calls import on_drive
+from anvil_site.layout import Layout, StorageError
 from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
-from anvil_site.node.drives.database_room import largest_log
-from anvil_site.node.drives.stores import StorageLock, load_identity, prepare_stores, refuse_misplaced
+from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.processes.child import Child
 from anvil_site.node.processes.listening import CannotBind, Listening, bind, bind_console
 from anvil_site.node.processes.load_table import create_load_table
@@ -47,14 +48,16 @@ from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.start import provisioning
 from anvil_site.node.start.banner import banner
 from anvil_site.node.start.durable_files import make_private_directory
-from anvil_site.node.state.primary_store import find_layout
+from anvil_site.node.state.mirrored_server import MirroredServer
+from anvil_site.node.state.node_storage import Failure, NodeStorage
+from anvil_site.node.state.primary_store import PRIMARY_STORE_VARIABLE
+from anvil_site.node.state.record import NodeRecord
 from anvil_site.snapshots.start_check import refuse_lost_databases
 from control.services.origin import Origin
 from dataplane import failpoints
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import choose_profile
 from dataplane.errors import DomainError
-from dataplane.failpoints import hit
 from dataplane.transport.seen_nonces import create_nonce_table
 
 logger = logging.getLogger(__name__)
@@ -71,6 +74,11 @@ _SOCKET_DIR_LIMIT_BYTES = 84
 """Leaves room for the names of sockets within the 107 bytes of a path."""
 
 
+_WNOTHREAD = 0x20000000
+"""Linux's flag to wait for no children of other threads: those of the mirrors need their exit statuses."""
+_ABANDON_SECONDS = 2.0
+"""Given to children to end by themselves after a storage failure, and again after they were killed."""
+
 _ENTRY = (sys.executable, "-P", "-m", "anvil_site.node.processes.entry")  # -P: nothing of the working directory
 
 
@@ -85,14 +93,20 @@ class _StopRequested(BaseException):
 class Supervisor:
     """`run()` blocks until the node has stopped; its result is the process's exit status."""
 
-    def __init__(self, options: Options) -> None:
+    def __init__(self, options: Options, *, accept_loss: bool = False) -> None:
+        """`accept_loss` applies to the first opening of the stores only."""
         self._options = options
-        self._layout = find_layout(options.storage_paths)
-        self._postgres: EmbeddedPostgres | None = None
+        self._environ = dict(os.environ)
+        self._accept_loss = accept_loss
+        self._storage: NodeStorage | None = None
+        self._layout: Layout | None = None
+        self._failure: Failure | None = None
         self._lock: StorageLock | None = None
         self._listening: list[Listening] = []
         self._cluster: ClusterPort | None = None
         self._children: list[Child] = []
+        self._tables: list[int] = []
+        """The descriptors of the memory that the children share."""
         self._short_socket_dir: tempfile.TemporaryDirectory[str] | None = None
         self._starting = True
         self._wakeup, self._wakeup_writer = socket.socketpair()
@@ -100,12 +114,18 @@ class Supervisor:
 
     def run(self) -> int:
         self._catch_signals()
+        self._configure_logs()
+        for variable in with_comments(self._options):
+            logger.warning(
+                "An option's value contains ' #', and what follows is part of the value; put comments on lines of "
+                "their own",
+                extra={"option": variable},
+            )
         if armed := failpoints.arm_from(os.environ):
             logger.warning("Fail points are active: this node is under test", extra={"names": armed})
         try:
-            node = self._prepare()
-            self._starting = False
-            return self._supervise(node)
+            self._check_and_listen()
+            return self._serve()
         except (
             StorageError,
             CannotBind,
@@ -127,20 +147,41 @@ class Supervisor:
             self._starting = False
             self._stop()
 
+    def _serve(self) -> int:
+        """Serve until a stop signal, starting over whenever the primary store or the database fails."""
+        failure, record = None, None
+        while True:
+            self._starting, self._failure = True, None
+            try:
+                node = self._prepare(failure, record)
+            except (DatabaseError, psycopg.Error) as error:
+                self._fail_if_damaged(error, failure)
+            else:
+                self._starting = False
+                self._supervise(node)
+            if (failure := self._failure) is None:
+                return 0
+            logger.error("Recovering from a storage failure", extra={"reason": failure.reason})
+            record = self._abandon()
+
+    def _fail_if_damaged(self, error: Exception, earlier: Failure | None) -> None:
+        """Treat a start that met damaged database files as a storage failure, once. Raise any other error again."""
+        database = self._storage.database if self._storage is not None else None
+        if database is None or database.mirrors is None or not reports_damage(str(error)):
+            raise error
+        if (earlier is not None and earlier.is_damage) or not database.mirrors.current():
+            raise error
+        self._failure = Failure(f"The embedded database is damaged: {' '.join(str(error).split())}.", is_damage=True)
+
     # -- start
 
-    def _prepare(self) -> RunningNode:
-        """Everything before the first child, in an order in which each step may fail without leaving a trace."""
+    def _check_and_listen(self) -> None:
+        """Do what can fail without leaving a trace on the stores."""
         problems = run_checks(tags=[checks.TAG])
         if problems:
             lines = (f"{problem.msg} {problem.hint or ''}".rstrip() for problem in problems)
             raise StartFailed("\n  ".join(["The node refuses to start:", *lines]))
-        if self._options.embedded_database:
-            refuse_misplaced(self._options.storage_paths)
         self._lock = StorageLock(self._options.storage_paths)
-        make_private_directory(self._layout.logs)
-        telemetry.prepare_directory(self._layout.metrics)
-        os.environ[telemetry.DIRECTORY_VARIABLE] = str(self._layout.metrics)
         api = bind(self._options.api_listen, "API_LISTEN_ADDR")
         self._listening.append(api)
         admin = bind_console(self._options.admin_listen, is_default=not option_text("ADMIN_LISTEN_ADDR", os.environ))
@@ -148,17 +189,19 @@ class Supervisor:
         if self._options.cluster_secret is not None:
             self._cluster = open_cluster_port(self._options.cluster_listen, self._options.public_cluster_addrs)
             self._listening.append(self._cluster.shards)
-        identity = load_identity(self._layout)
-        stores = prepare_stores(self._options.storage_paths, self._layout)
-        for store in (each for each in stores if each.fault):
-            logger.error("Store unavailable", extra={"path": str(store.path), "reason": store.fault})
-        self._open_databases()
+
+    def _prepare(self, failure: Failure | None, record: NodeRecord | None) -> RunningNode:
+        """Do everything that comes before the first child. The arguments are those of `NodeStorage.open`."""
+        storage = self._open_storage(failure, record)
+        layout, identity, stores = storage.layout, storage.identity, storage.stores
+        api, admin = self._listening[:2]
+        self._open_databases(storage)
         origin = Origin(f"node:{identity.node_id}")
         api_url = self._options.public_api or api.url()
         admin_url = f"{admin.url()}/admin/"
-        if self._postgres is not None:
+        if storage.database is not None:
             provisioning.provision(
-                self._layout,
+                layout,
                 endpoints=provisioning.Endpoints(api_url, admin_url, self._options.region),
                 key_ring=KeyRing(*self._options.secret_keys),
                 origin=origin,
@@ -181,48 +224,75 @@ class Supervisor:
             api_url=api_url,
             admin_address=str(admin.address),
             admin_url=admin_url,
-            socket_dir=str(self._make_socket_dir()),
+            socket_dir=str(self._make_socket_dir(layout)),
             redundancy="" if self._cluster else str(choose_profile(len(records)) or "none"),
-            embedded_database=self._postgres is not None,
+            embedded_database=storage.database is not None,
             stores=records,
             cluster_addresses=cluster_addresses,
         )
-        node.write(self._layout)
+        storage.finish_start()
+        node.write(layout)
         connections.close_all()  # from here on it only supervises
         return node
 
-    def _open_databases(self) -> None:
-        """Starts the embedded server where no URLs are given; migrates; connects this process's Django."""
-        if self._options.embedded_database:
-            connections = _CONNECTIONS_BESIDE_WORKERS + self._options.workers * (
-                self._options.database_pool_size + _CONNECTIONS_OF_A_WORKER
-            )
-            log = {"max_wal_size": largest_log(self._layout.root)}
-            tuned = dict(setting.split("=", 1) for setting in self._options.embedded_database_settings)
-            self._postgres = EmbeddedPostgres(
-                self._layout.postgres, settings={**log, **tuned, "max_connections": str(max(100, connections))}
-            )
-            self._postgres.start()
-            create_databases(self._postgres.url("postgres"))
-            hit("node.databases_made")
-            self._options = use_embedded(
-                self._layout, self._postgres.url(GLOBAL_DATABASE), self._postgres.url(REGIONAL_DATABASE)
-            )
+    def _open_storage(self, failure: Failure | None, record: NodeRecord | None) -> NodeStorage:
+        """Open the stores and the embedded database, and prepare the primary store for the children."""
+        assert self._lock is not None
+        options = self._options
+        sessions = _CONNECTIONS_BESIDE_WORKERS + options.workers * (
+            options.database_pool_size + _CONNECTIONS_OF_A_WORKER
+        )
+        tuned = dict(setting.split("=", 1) for setting in options.embedded_database_settings)
+
+        def on_failure(found: Failure) -> None:
+            if self._storage is storage and self._failure is None:
+                self._failure = found
+                self._wakeup_writer.send(b"\0")
+
+        storage = NodeStorage(options, self._lock, {**tuned, "max_connections": str(max(100, sessions))}, on_failure)
+        self._storage = storage
+        storage.open(accept_loss=self._accept_loss and failure is None, failure=failure, remembered=record)
+        layout = self._layout = storage.layout
+        make_private_directory(layout.logs)
+        self._configure_logs()
+        telemetry.prepare_directory(layout.metrics)
+        os.environ[telemetry.DIRECTORY_VARIABLE] = str(layout.metrics)
+        os.environ[PRIMARY_STORE_VARIABLE] = str(layout.root)
+        for store in (each for each in storage.stores if each.fault):
+            logger.error("Store unavailable", extra={"path": str(store.path), "reason": store.fault})
+        return storage
+
+    def _configure_logs(self) -> None:
+        """Lines reach the console only while there is a primary store to leave them in."""
+        options, folder = self._options, self._layout.logs if self._layout is not None else None
+        logs.configure(
+            options.log_level,
+            process="supervisor",
+            access_log=options.access_log,
+            form=options.log_format,
+            folder=folder,
+        )
+
+    def _open_databases(self, storage: NodeStorage) -> None:
+        """Migrates the databases and connects this process's Django."""
+        if storage.database is not None:
+            server = storage.database.server
+            self._options = use_embedded(storage.layout, server.url(GLOBAL_DATABASE), server.url(REGIONAL_DATABASE))
         urls = urls_by_alias(self._options)
-        if self._postgres is None:
+        if storage.database is None:
             require_fit(urls)
-        refuse_lost_databases(self._options)
+        refuse_lost_databases(self._options, [store.path for store in storage.stores if not store.fault])
         point_django_at(urls)
         install_deployment(self._options)
         changed = provisioning.migrate(urls)
         if changed:
             logger.info("Database migrations applied", extra={"databases": changed})
 
-    def _make_socket_dir(self) -> Path:
+    def _make_socket_dir(self, layout: Layout) -> Path:
         """`run/`, or a private directory with a shorter path: the kernel bounds the paths of unix sockets."""
-        make_private_directory(self._layout.run)
-        if len(os.fsencode(self._layout.run)) <= _SOCKET_DIR_LIMIT_BYTES:
-            return self._layout.run
+        make_private_directory(layout.run)
+        if len(os.fsencode(layout.run)) <= _SOCKET_DIR_LIMIT_BYTES:
+            return layout.run
         self._short_socket_dir = tempfile.TemporaryDirectory(prefix="anvil-")
         return Path(self._short_socket_dir.name)
 
@@ -230,11 +300,13 @@ class Supervisor:
         assert self._lock is not None
         sockets = [listening.socket.fileno() for listening in self._listening]
         load_table = create_load_table(self._options.workers)
+        self._tables.append(load_table)
         inherited = [*sockets, load_table, *self._lock.descriptors]
         command = [*_ENTRY, "worker", "--api-fd", str(sockets[0]), "--admin-fd", str(sockets[1])]
         command += ["--load-fd", str(load_table)]
         if self._cluster is not None:
             nonces = create_nonce_table()
+            self._tables.append(nonces)
             inherited.append(nonces)
             command += ["--cluster-fd", str(self._cluster.shards.socket.fileno()), "--nonces-fd", str(nonces)]
         self._children = [
@@ -264,18 +336,23 @@ class Supervisor:
 
     # -- running
 
-    def _supervise(self, node: RunningNode) -> int:
+    def _supervise(self, node: RunningNode) -> None:
+        """Keep the children running until a stop signal arrives or `_failure` is set."""
+        assert self._storage is not None
         self._start_children()
         serving = False
-        while True:
+        while self._failure is None:
             due = [child.restart_at for child in self._children if child.restart_at is not None]
             signals = self._wait(min([5.0, *(at - time.monotonic() for at in due)]))
             if signals.intersection(_STOP_SIGNALS):
                 logger.info("Draining", extra={"drain_seconds": self._options.drain_seconds})
-                return 0
+                self._failure = None
+                return
             if signal.SIGHUP in signals:
                 self._reload()
-            self._replace_postgres()
+            self._replace_postgres(self._storage.database)
+            if self._failure is not None:
+                return
             self._reap_strangers()
             for child in self._children:
                 if (status := child.exited()) is not None:
@@ -285,8 +362,9 @@ class Supervisor:
             if not serving and all(child.ready for child in self._children):
                 serving = True
                 self._start_steward()
+                unavailable = [store.path for store in self._storage.stores if store.fault]
                 with contextlib.suppress(OSError):  # nobody reads: the node serves all the same
-                    sys.stdout.write(banner(node, self._layout, self._options))
+                    sys.stdout.write(banner(node, self._storage.layout, self._options, unavailable))
                     sys.stdout.flush()
 
     def _lost(self, child: Child, status: int) -> None:
@@ -299,21 +377,25 @@ class Supervisor:
         if child.ready_fd is not None:
             self._selector.unregister(child.ready_fd)
             child.close_pipe()
-        telemetry.forget_process(child.last_pid, self._layout.metrics)
+        assert self._layout is not None
+        with contextlib.suppress(OSError):
+            on_drive(self._layout.root, lambda root: telemetry.forget_process(child.last_pid, Layout(root).metrics))
         if not any(each.was_ready for each in self._children):
             raise StartFailed(f"{child.name} exited with {reason} before it was ready; see its log lines above.")
 
-    def _replace_postgres(self) -> None:
+    def _replace_postgres(self, database: MirroredServer | None) -> None:
         """A database server that ended is started again; workers reconnect by themselves."""
-        if self._postgres is None or self._postgres.exit_code() is None:
+        if database is None or database.server.exit_code() is None or self._failure is not None:
             return
-        logger.error("Embedded PostgreSQL exited", extra={"status": self._postgres.exit_code()})
-        self._postgres.stop()
+        logger.error("Embedded PostgreSQL exited", extra={"status": database.server.exit_code()})
+        database.server.stop()
         self._starting = True  # who wants the node to stop need not wait for a recovery
         try:
-            self._postgres.start()
+            database.restart()
         except EmbeddedPostgresError as error:
-            raise StartFailed(f"The embedded PostgreSQL exited and cannot be restarted: {error}") from error
+            if database.mirrors is None or not database.mirrors.current():
+                raise StartFailed(f"The embedded PostgreSQL exited and cannot be restarted: {error}") from error
+            self._failure = Failure(str(error))
         finally:
             self._starting = False
 
@@ -321,8 +403,9 @@ class Supervisor:
         """As the first process of a container it inherits orphans, which nobody else would ever bury."""
         if os.getpid() != 1:
             return
-        own = {child.pid for child in self._children} | {self._postgres.pid if self._postgres else None}
-        while (ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)) is not None:
+        database = self._storage.database if self._storage is not None else None
+        own = {child.pid for child in self._children} | {database.server.pid if database else None}
+        while (ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT | _WNOTHREAD)) is not None:
             if ended.si_pid in own:
                 return  # its owner asks for it next
             os.waitpid(ended.si_pid, 0)
@@ -341,28 +424,55 @@ class Supervisor:
 
     # -- stop
 
+    def _abandon(self) -> NodeRecord | None:
+        """End all that uses the failed storage, undo `_prepare`, and return the node's last record."""
+        assert self._storage is not None
+        record = self._storage.abandon()
+        self._storage = self._layout = None
+        self._configure_logs()
+        if self._end_children(_ABANDON_SECONDS):
+            raise _StopRequested
+        self._children = []
+        while self._tables:
+            os.close(self._tables.pop())
+        connections.close_all()
+        os.environ.clear()
+        os.environ.update(self._environ)
+        self._options = load_options(os.environ)
+        return record
+
+    def _end_children(self, patience_seconds: float) -> bool:
+        """Stop the children, by force after the deadline or a stop signal. Return whether such a signal came."""
+        for child in self._children:
+            child.send(signal.SIGTERM)
+        deadline, is_hurried = time.monotonic() + patience_seconds, False
+        while any(child.pid is not None and child.exited() is None for child in self._children):
+            is_hurried = bool(self._wait(min(1.0, deadline - time.monotonic())).intersection(_STOP_SIGNALS))
+            if is_hurried or time.monotonic() >= deadline:
+                for child in self._children:
+                    child.kill(_ABANDON_SECONDS)
+        for child in self._children:
+            if child.ready_fd is not None:
+                self._selector.unregister(child.ready_fd)
+                child.close_pipe()
+        if self._short_socket_dir is not None:
+            self._short_socket_dir.cleanup()
+            self._short_socket_dir = None
+        return is_hurried
+
     def _stop(self) -> None:
         """Drains the children, then ends what they used. Also after a start that failed halfway."""
         for listening in self._listening:
             listening.socket.close()  # clients are refused once the workers have closed their copies
-        for child in self._children:
-            child.send(signal.SIGTERM)
-        options = self._options
-        deadline = time.monotonic() + options.drain_notice_seconds + options.drain_seconds + _BEYOND_DRAIN_SECONDS
-        while any(child.pid is not None and child.exited() is None for child in self._children):
-            again = self._wait(min(1.0, deadline - time.monotonic())).intersection(_STOP_SIGNALS)
-            if again or time.monotonic() >= deadline:
-                for child in self._children:
-                    child.send(signal.SIGKILL)
-                    child.wait()
-        if self._postgres is not None:
-            self._postgres.stop()
+        self._end_children(self._options.drain_notice_seconds + self._options.drain_seconds + _BEYOND_DRAIN_SECONDS)
+        if self._storage is not None:
+            self._storage.close()
         if self._cluster is not None:
             self._cluster.gossip.close()
-        if self._short_socket_dir is not None:
-            self._short_socket_dir.cleanup()
+        if self._layout is not None:
+            with contextlib.suppress(OSError):
+                on_drive(self._layout.root, _remove_descriptions)
         if self._lock is not None:
-            self._layout.running_node.unlink(missing_ok=True)
             self._lock.release()
 
     # -- waiting
@@ -392,6 +502,11 @@ class Supervisor:
                 self._selector.unregister(key.fd)
                 key.data.read_ready()
         return signals
+
+
+def _remove_descriptions(root: Path) -> None:
+    for path in (Layout(root).running_node, Layout(root).database_status):
+        path.unlink(missing_ok=True)
 
 
 def _environment_of_children() -> dict[str, str]:

@@ -112,13 +112,16 @@ def endpoint_of_environment(environment: Mapping[str, str], profile: str = "") -
 
 
 def _node_here(environment: Mapping[str, str]) -> Endpoint | None:
-    path = Path(environment.get("STORAGE_PATH", "anvil-data").split(",")[0]) / "credentials.env"
-    try:
-        values = _lines(path.read_text(encoding="utf-8"))
-    except OSError:
-        return None
-    region = values.get("AWS_REGION") or DEFAULT_REGION
-    return Endpoint(checked_url(values.get("AWS_ENDPOINT_URL", "")), region, credential_of(values), str(path))
+    """Return the endpoint in `credentials.env`, which moves to another store when its drive fails."""
+    for store in map(str.strip, environment.get("STORAGE_PATH", "anvil-data").split(",")):
+        path = Path(store) / "credentials.env"
+        try:
+            values = _lines(path.read_text(encoding="utf-8"))
+        except OSError:
+            continue
+        region = values.get("AWS_REGION") or DEFAULT_REGION
+        return Endpoint(checked_url(values.get("AWS_ENDPOINT_URL", "")), region, credential_of(values), str(path))
+    return None
 
 
 def _lines(text: str) -> dict[str, str]:

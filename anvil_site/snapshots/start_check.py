@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import logging
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Final
 
 from anvil_site.backup.instant import Connection, connected
@@ -29,13 +30,14 @@ logger = logging.getLogger(__name__)
 _GUIDE: Final = "docs/operate/recover.md"
 
 
-def refuse_lost_databases(options: Options) -> None:
+def refuse_lost_databases(options: Options, paths: Sequence[Path]) -> None:
     """Raise `StorageError` if the stores hold data and a database is empty, or if a recovery is unfinished.
 
     Log an error if the databases are in use but do not know the data, as after the restore of an older dump.
+    `paths` are the storage paths whose drives respond.
     """
     urls = urls_by_alias(options)
-    stores, _ = find_stores(options.storage_paths)
+    stores, _ = find_stores(paths)
     try:
         with connected(urls[GLOBAL_ALIAS]) as control, connected(urls[REGIONAL_ALIAS]) as regional:
             if is_under_way(regional):

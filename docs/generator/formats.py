@@ -5,6 +5,8 @@ from __future__ import annotations
 import struct
 
 from anvil_site.backup import blob_files, manifest, packed_files
+from anvil_site.databases.mirrors.directory import MIRROR_DIRECTORY
+from anvil_site.node.state import record
 from anvil_site.snapshots import descriptor, layout
 from dataplane.crypto.envelope import TAG_BYTES
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES
@@ -33,6 +35,10 @@ def formats_page() -> str:
         table(("path", ""), _paths()),
         "Blob ids are version 7 UUIDs; the levels below `shards` are part of their timestamp. A path without these "
         "folders, or with another `store.json`, is an unmounted or swapped drive: nothing is written to it.",
+        "## The node's state in its stores",
+        f"Version {record.FORMAT}. A node refuses to start on a record of a later version. "
+        "[Durability](../concepts/durability.md#mirrors-of-the-embedded-database) explains how these files are used.",
+        table(("path", "content"), _node_state()),
         "## Files of a backup",
         f"Version {manifest.FORMAT} of what [`anvil backup`](../operate/back-up.md) writes.",
         table(("file", ""), _backup()),
@@ -102,6 +108,33 @@ def _paths() -> list[tuple[str, str]]:
             f"`{SHARDS_DIRECTORY}/XX/XX/BLOB.INDEX`",
             "complete, and durable before the write is acknowledged; hexadecimal digits 5-6 and 7-8 of the blob id",
         ),
+    ]
+
+
+def _node_state() -> list[tuple[str, str]]:
+    recovery, mirror = record.RECOVERY_DIRECTORY, MIRROR_DIRECTORY
+    return [
+        ("`postgres/`, `secrets/`, `node/`, `credentials.env`", "in the primary store only"),
+        (
+            f"`{recovery}/node.json`",
+            "the record: the ids of the node, its `stores` and the `primary` one, the current `mirrors`, the system "
+            "identifier of the `database`, and the `generation` with its `history`. The record with the highest "
+            "`epoch`, `generation` and `serial` is the newest. `checksum` is the SHA-256 of the other fields as JSON "
+            "with sorted keys. A store that could not take a newer record has its old one as `node.outdated`",
+        ),
+        (
+            f"`{recovery}/secrets-NUMBER-ID.json`",
+            "`files`: the identity, secrets and credentials as JSON, encrypted with AES-256-GCM, a nonce of zeros and "
+            "the node id as associated data. `share` and `index`: this store's Shamir shares of both halves of that "
+            "key, over GF(2^128). `threshold` files of the same name restore it",
+        ),
+        (
+            f"`{mirror}/ID/base-POSITION-CHECKSUM.tar`",
+            "a base backup as `pg_basebackup` writes it, with the WAL position of its start and its XXH3-128",
+        ),
+        (f"`{mirror}/ID/wal/`", "the WAL segments since then, as `pg_receivewal` writes them"),
+        ("`postgres.restoring/`", "a database that is being rebuilt; it is deleted if that was interrupted"),
+        ("`set-aside/TIME-NUMBER/`", "a database and secrets that were replaced; the node never reads or deletes them"),
     ]
 
 

@@ -99,6 +99,12 @@ START_POINTS = (
 )
 """Hit by the supervisor at a node's first start."""
 
+MIRROR_POINTS = ("mirror.base_backup_writing", "mirror.base_backup_written", "mirror.caught_up", "mirror.unrecorded")
+"""Hit by the supervisor while it builds a mirror; the last one when it drops a mirror."""
+
+RECOVERY_POINTS = ("recovery.unpacked", "recovery.replayed", "node.record_written", "recovery.recorded")
+"""Hit by the supervisor while it rebuilds the database from a mirror."""
+
 
 def covered() -> set[str]:
-    return {case.point for case in ENGINE_CASES} | set(START_POINTS)
+    return {case.point for case in ENGINE_CASES} | {*START_POINTS, *MIRROR_POINTS, *RECOVERY_POINTS}

@@ -67,7 +67,7 @@ def put(node: RunningNode, count: int, size: int) -> None:
 
 
 def copy_rows(node: RunningNode, count: int) -> None:
-    many_keys.fill(node, bucket_of(node), many_keys.Node("rows", count, node.storage[0], scattered=True))
+    many_keys.fill(node.storage[0], bucket_of(node), many_keys.Node("rows", count, node.storage[0], scattered=True))
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,7 +27,7 @@ from tests.performance.bench.loadgen import Driver, Outcome, Request, binary
 from tests.performance.bench.process_cost import Cost
 from tests.performance.bench.started import target_of
 from tests.performance.bench.target import Target
-from tests.support.node_process import ROOT, RunningNode, running_node
+from tests.support.node_process import ROOT, running_node
 
 FOLDERS = 1_000
 SEED = "seed"
@@ -51,11 +51,11 @@ class Node:
         return f"{self.folder(number):03d}/{number:010d}"
 
 
-def fill(node: RunningNode, target: Target, keys: Node) -> None:
+def fill(primary_store: Path, target: Target, keys: Node) -> None:
     """Copies the row of one object under `count` keys; then what PostgreSQL does by itself after so many changes."""
     target.make_bucket()
     assert target.call("PUT", SEED, body=b"x" * BYTES)[0] == 200
-    sockets = running_socket_dir(node.storage[0] / "postgres")
+    sockets = running_socket_dir(primary_store / "postgres")
     assert sockets is not None
     with psycopg.connect(socket_url(sockets, REGIONAL_DATABASE), autocommit=True) as connection:
         named = connection.execute(
@@ -137,7 +137,7 @@ def main() -> None:
         ]
         for node in nodes:
             with running_node(node.storage) as running:
-                fill(running, target_of(running, node.name, disposable=True), node)
+                fill(running.storage[0], target_of(running, node.name, disposable=True), node)
         os.sync()
         compare(nodes, Driver(binary(ROOT / ".cache" / "bench"), folder), options.rounds, options.seconds)
 

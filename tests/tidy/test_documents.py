@@ -44,7 +44,7 @@ SEARCHED = {
     "quota": "operate/quotas.md",
     "rate limit": "operate/quotas.md",
     "rebalance": "operate/drives.md",
-    "replace a disk": "operate/drives.md",
+    "replace a drive": "operate/drives.md",
     "replication": "operate/replication.md",
     "restore": "operate/back-up.md",
     "rolling upgrade": "operate/upgrade.md",

@@ -8,10 +8,12 @@ the log of changes at its largest, and for deletes. Must not know: objects, sett
 from __future__ import annotations
 
 import os
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 
+from anvil_site.drive_calls import on_drives
 from dataplane.errors import StorageFull
+from dataplane.shards.files import RESERVE_BYTES
 from dataplane.transport.base import ShardFailure, StoreSpace
 from dataplane.transport.local import LocalTransport
 
@@ -24,9 +26,21 @@ MOST_BYTES = 8 << 30
 
 
 def kept_bytes(root: Path) -> int:
-    """Of the drive that `root`, the first storage path, lies on. Raises OSError."""
+    """Of the drive that `root`, the primary store, lies on. Raises OSError."""
     found = os.statvfs(root)
     return _kept_of(found.f_blocks * found.f_frsize)
+
+
+def reserves_by_device(root: Path, others: Sequence[Path]) -> dict[int, int]:
+    """Return what shards leave free on each drive. `others` are the stores that may hold a mirror."""
+
+    def reserve(path: Path) -> tuple[int, int]:
+        space = os.statvfs(path)
+        total_bytes = space.f_blocks * space.f_frsize
+        share = max(min(total_bytes // SHARE, MOST_BYTES), RESERVE_BYTES)
+        return path.stat().st_dev, _kept_of(total_bytes) if path == root else share
+
+    return dict(found for found in on_drives([*others, root], reserve).values() if not isinstance(found, OSError))
 
 
 def largest_log(root: Path) -> str:

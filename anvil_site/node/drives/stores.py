@@ -1,14 +1,11 @@
-"""What a node is and has on its drives: its identity, the lock that makes it the only one, its stores.
+"""What a node is and has on its drives: its identity and its stores.
 
 Must not know: databases, which give numbers to stores.
 """
 
 from __future__ import annotations
 
-import fcntl
 import json
-import os
-import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,15 +18,12 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_private_key,
 )
 
+from anvil_site.drive_calls import START_TIMEOUT_SECONDS, on_drive
 from anvil_site.layout import Layout, StorageError
 from anvil_site.node.drives.drive_replacement import adopt_empty_drive, remember_mounts
 from anvil_site.node.start.durable_files import create_private, make_private_directory, write_private
-from dataplane.shards.identity import IDENTITY_FILE, NotAStore, prepare_store, read_identity
+from dataplane.shards.identity import NotAStore, prepare_store, read_identity
 from gossip.identity import NodeKey, id_text
-
-_LOCK_FILE = "node.lock"
-_DYING_SECONDS = 10.0
-"""How long the children of a killed supervisor may take to follow it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,88 +57,13 @@ def load_identity(layout: Layout) -> NodeIdentity:
     return NodeIdentity(id_text(NodeKey(key).id), key)
 
 
-def refuse_misplaced(paths: Sequence[Path]) -> None:
-    """Before an embedded database is made: raises `StorageError` where there must be one already.
-
-    A drive that is not mounted, or paths in another order, would otherwise begin a second deployment on the stores of
-    the first: empty, and with nothing in the log to say why.
-    """
-    root = paths[0]
-    if Layout(root).node.exists():  # made before any store, at the first start
-        return
-    for path in paths:
-        if (path / IDENTITY_FILE).exists():
-            raise StorageError(
-                f"{path} is a store of another node than the one in the first storage path {root}. Mount the right "
-                "drive there, or list the paths of STORAGE_PATH in their old order. For a new node, empty them "
-                "first."
-            )
-
-
-class StorageLock:
-    """Held by the supervisor and inherited by its children: a node is over when the last of them is."""
-
-    def __init__(self, paths: Sequence[Path]) -> None:
-        """Makes the directories that do not exist and never did; one of a drive that is not mounted stays away.
-
-        Raises `StorageError` where another node has one of them.
-        """
-        self.descriptors: list[int] = []
-        root, *others = paths
-        try:
-            self.descriptors.append(_locked(_opened(root, _LOCK_FILE), root, says_pid=True))
-            known = _read_known(Layout(root))
-            for path in others:
-                if path.is_dir() or str(path) not in known:
-                    self.descriptors.append(_locked(_opened(path), path))
-        except BaseException:
-            self.release()
-            raise
-
-    def release(self) -> None:
-        for descriptor in self.descriptors:
-            os.close(descriptor)
-        self.descriptors.clear()
-
-
-def _opened(path: Path, file_name: str = "") -> int:
-    """The directory, or a file in it, to lock; the directory is made."""
+def stored_node_id(layout: Layout) -> str | None:
+    """Return the id of the node whose identity is in `layout`, or None if there is no readable one."""
     try:
-        make_private_directory(path)
-        if not file_name:
-            return os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-        return os.open(path / file_name, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
-    except OSError as error:
-        raise StorageError(f"The storage path {path} cannot be used: {error.strerror}.") from error
-
-
-def _locked(descriptor: int, path: Path, *, says_pid: bool = False) -> int:
-    deadline = time.monotonic() + _DYING_SECONDS
-    while True:
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            holder = os.pread(descriptor, 32, 0).decode(errors="replace").strip() if says_pid else ""
-            if _is_alive(holder) or time.monotonic() >= deadline:
-                os.close(descriptor)
-                raise StorageError(
-                    f"Another node{f' (pid {holder})' if holder else ''} runs on the storage path {path}; stop it, "
-                    "or give this one a STORAGE_PATH of its own."
-                ) from None
-            time.sleep(0.02)
-        else:
-            if says_pid:
-                os.ftruncate(descriptor, 0)
-                os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
-            return descriptor
-
-
-def _is_alive(pid: str) -> bool:
-    """Whether the process may still be a node's supervisor. A zombie is not."""
-    try:
-        return Path(f"/proc/{int(pid)}/stat").read_text().rsplit(")", 1)[1].split()[0] not in ("Z", "X")
+        key = load_pem_private_key(layout.identity.read_bytes(), password=None)
     except (OSError, ValueError):
-        return False
+        return None
+    return id_text(NodeKey(key).id) if isinstance(key, Ed25519PrivateKey) else None
 
 
 def prepare_stores(paths: Sequence[Path], layout: Layout) -> list[LocalStore]:
@@ -154,26 +73,29 @@ def prepare_stores(paths: Sequence[Path], layout: Layout) -> list[LocalStore]:
     """
     make_private_directory(layout.node)
     known = _read_known(layout)
+
+    def prepare(path: Path) -> str:
+        if remembered := known.get(str(path)):
+            adopt_empty_drive(path, remembered, layout)
+            read_identity(path)
+        else:
+            make_private_directory(path)
+        return prepare_store(path).id  # the directories of a known store may be missing
+
     stores = []
     for path in paths:
-        remembered = known.get(str(path))
         try:
-            if remembered:
-                adopt_empty_drive(path, remembered, layout)
-            identity = read_identity(path) if remembered else prepare_store(path)
-            if remembered:
-                identity = prepare_store(path)  # its directories may be missing
+            stores.append(LocalStore(path, on_drive(path, prepare, START_TIMEOUT_SECONDS)))
         except (NotAStore, OSError) as error:
-            if remembered is None:
+            if str(path) not in known:
                 raise StorageError(f"The storage path {path} cannot be initialized as a store: {error}") from error
             advice = f"mount its drive, or put an empty one there and run: anvil admin stores replace --path {path}"
-            stores.append(LocalStore(path, remembered, f"{error}; {advice}"))
-        else:
-            stores.append(LocalStore(path, identity.id))
+            stores.append(LocalStore(path, known[str(path)], f"{error}; {advice}"))
     ids = [store.store_id for store in stores]
     if len(set(ids)) < len(ids):
         raise StorageError(
-            "Two storage paths hold the same store id: one is a copy of the other; remove its store.json."
+            "Two storage paths have the same store id: one is a copy of the other, or the path at which the drive was "
+            "mounted before. Take one of them out of STORAGE_PATH."
         )
     lines = {str(store.path): store.store_id for store in stores}
     if lines != known:

@@ -5,6 +5,7 @@ Must not know what the child does.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 import subprocess
@@ -18,7 +19,6 @@ _FIRST_BACKOFF_SECONDS = 0.1
 _LONGEST_BACKOFF_SECONDS = 10.0
 _HEALTHY_AFTER_SECONDS = 60.0
 """A child that lived so long starts with the first back-off again."""
-_WAIT_STEP_SECONDS = 0.02
 _THREADS_END_SECONDS = 1.0
 """How long the other threads of a child may take to follow its main thread."""
 
@@ -94,10 +94,13 @@ class Child:
         if self._process is not None and self._process.poll() is None:
             self._process.send_signal(sign)
 
-    def wait(self) -> None:
-        while self._process is not None and _exit_status(self._process) is None:
-            time.sleep(_WAIT_STEP_SECONDS)
-        self._process = None
+    def kill(self, timeout_seconds: float) -> None:
+        """Kill the child and forget it. One that is blocked on a hung drive ends only when the drive responds."""
+        if self._process is not None:
+            self._process.kill()
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self._process.wait(timeout_seconds)
+            self._process = None
 
     def close_pipe(self) -> None:
         if self.ready_fd is not None:

@@ -31,7 +31,7 @@ class RunningNode:
     redundancy: str
     """The profile of its stores; "" in a cluster, where it depends on the nodes that live."""
     embedded_database: bool
-    """Its files are on the drive of the first store."""
+    """Its files are on the drive of the primary store."""
     stores: tuple[StoreRecord, ...]
     cluster_addresses: tuple[str, ...] = ()
     """Where peers reach it, as multiaddrs, best first; none where it runs alone."""

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from pathlib import Path
+
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
+from anvil_site.databases.mirrors.status import DatabaseStatus, read_database_status
 from anvil_site.layout import Layout
 from anvil_site.node.cluster.membership import must_wait
 from anvil_site.node.processes.running_node import RunningNode
@@ -11,14 +15,17 @@ from anvil_site.python_build import is_optimized
 from dataplane.shards.native_read import native_read
 
 
-def banner(node: RunningNode, layout: Layout, options: Options) -> str:
+def banner(node: RunningNode, layout: Layout, options: Options, unavailable: Sequence[Path] = ()) -> str:
+    database = read_database_status(layout) if node.embedded_database else None
     lines = {
         "S3 and gRPC": f"{node.api_url}   (listening on {node.api_address})",
         "Console": node.admin_url,
         "Credentials": str(layout.credentials) if layout.credentials.exists() else "",
-        "Database": "embedded PostgreSQL" if node.embedded_database else "PostgreSQL",
+        "Database": embedded_database(database) if node.embedded_database else "PostgreSQL",
         "Stores": f"{len(node.stores)} in region {node.region}",
-        "Redundancy": redundancy(node.redundancy, len(node.stores)),
+        "Redundancy": redundancy(
+            node.redundancy, len(node.stores), None if database is None else database.current_mirrors, unavailable
+        ),
         "Encryption": "AES-256-GCM at rest" if options.encrypt_at_rest else "off (ENCRYPT_AT_REST=false)",
         "Large reads": slow_reads(options),
         "Python": "" if is_optimized() else "built without optimizations: small requests take a quarter more CPU time",
@@ -31,13 +38,32 @@ def banner(node: RunningNode, layout: Layout, options: Options) -> str:
     return f"\nAnvil {__version__} {state}, node {node.node_id}\n{text}\n"
 
 
-def redundancy(profile: str, stores: int) -> str:
-    """`profile` is K+M, or "" in a cluster. Says what it means, because 1+0 means that a lost drive is lost data."""
+def embedded_database(status: DatabaseStatus | None) -> str:
+    """Return where the embedded database and its mirrors are."""
+    if status is None:
+        return "embedded PostgreSQL"
+    current = ", ".join(mirror.path for mirror in status.mirrors if mirror.state == "current")
+    parts = [f"embedded PostgreSQL on {status.path}", f"mirrored on {current}" if current else ""]
+    if status.current_mirrors < status.wanted_mirrors:
+        parts.append(f"{status.current_mirrors} of {status.wanted_mirrors} mirrors so far (`anvil cluster status`)")
+    return ", ".join(filter(None, parts))
+
+
+def redundancy(profile: str, stores: int, mirrors: int | None = None, unavailable: Sequence[Path] = ()) -> str:
+    """Return what the profile K+M survives; it is "" in a cluster. `mirrors` counts those of an embedded database."""
     if not profile:
         return "by the nodes that live: `anvil cluster status`"
     m = int(profile.partition("+")[2] or 0)
     if m == 0:
         return f"{profile} on {stores} store: none, a failed drive loses data; add drives to STORAGE_PATH"
+    faults = []
+    if unavailable:
+        count = f"{len(unavailable)} {'is' if len(unavailable) == 1 else 'are'}"
+        faults.append(f"of which {count} unavailable ({', '.join(map(str, unavailable))})")
+    if mirrors is not None and mirrors < m:
+        faults.append(f"but the database has {mirrors} mirror{'s' * (mirrors != 1)}")
+    if faults:
+        return f"{profile} over {stores} stores, {', '.join(faults)}: reduced, see `anvil cluster status`"
     return f"{profile} over {stores} stores: tolerates the loss of any {m}"
 
 

@@ -10,9 +10,15 @@ from dataplane.failpoints import hit
 from dataplane.shards.durable_directory import make_durable_directory, remove_leftovers, sync_directory
 
 
-def write_private(path: Path, content: bytes) -> None:
-    """Replaces `path` by a file of mode 0600; after a crash it holds the old or the new content."""
+def write_private(path: Path, content: bytes, *, inherit_owner: bool = False) -> None:
+    """Replaces `path` by a file of mode 0600; after a crash it holds the old or the new content.
+
+    With `inherit_owner`, root gives the file to the owner of its directory, who must be able to read it later.
+    """
     temporary = _written(path, content)
+    if inherit_owner and os.geteuid() == 0:
+        owner = path.parent.stat()
+        os.chown(temporary, owner.st_uid, owner.st_gid, follow_symlinks=False)
     temporary.replace(path)
     hit("node.file_renamed")
     sync_directory(path.parent)

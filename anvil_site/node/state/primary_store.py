@@ -2,12 +2,33 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from pathlib import Path
 
 from anvil_site.layout import Layout
+from anvil_site.node.state.survey import Survey, take_survey
+
+PRIMARY_STORE_VARIABLE = "ANVIL_INTERNAL_PRIMARY_STORE"
+"""Set by the supervisor for its children, which therefore touch no other drive to find it."""
+_TIMEOUT_SECONDS = 3.0
 
 
 def find_layout(paths: Sequence[Path]) -> Layout:
-    """Return the layout of the primary store among the storage paths."""
-    return Layout(paths[0])
+    """Return the layout of the primary store, or that of the first path if there is none. Raises `StorageError`."""
+    if known := os.environ.get(PRIMARY_STORE_VARIABLE):
+        return Layout(Path(known))
+    return Layout(survey_for_command(paths).primary or paths[0])
+
+
+def survey_for_command(paths: Sequence[Path], timeout_seconds: float = _TIMEOUT_SECONDS) -> Survey:
+    """Survey the node that the paths belong to. A command may be given only some of the node's storage paths."""
+    survey = take_survey(paths, timeout_seconds)
+    if survey.record is None:
+        return survey
+    recorded = survey.record.stores
+    # A copy of a store must never lead to the original's other stores.
+    if any(recorded.get(survey.found[path].store_id or "") != str(path) for path in survey.records):
+        return survey
+    others = [Path(path) for path in recorded.values() if Path(path) not in paths]
+    return take_survey([*paths, *others], timeout_seconds) if others else survey

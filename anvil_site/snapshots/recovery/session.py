@@ -8,8 +8,11 @@ from contextlib import contextmanager
 from anvil_site.configuration.options import Options
 from anvil_site.databases.database_access import install_deployment, open_databases, point_django_at, urls_by_alias
 from anvil_site.databases.given_databases import require_fit
-from anvil_site.node.drives.stores import StorageLock, load_identity
-from anvil_site.node.state.primary_store import find_layout
+from anvil_site.node.drives.storage_lock import StorageLock
+from anvil_site.node.drives.stores import load_identity
+from anvil_site.node.state.after_disaster import give_up_lost_database
+from anvil_site.node.state.command_database import start_database
+from anvil_site.node.state.primary_store import survey_for_command
 from anvil_site.snapshots.local_files import StorePath
 from anvil_site.snapshots.reading import LocalShardFiles, finished_prefixes
 from anvil_site.snapshots.recovery.procedure import Recovery, Request, no_snapshot
@@ -26,12 +29,16 @@ def recovery_on_this_node(
         raise no_snapshot(options.storage_paths)
     lock = StorageLock(options.storage_paths)
     try:
-        opened = open_databases(options, may_make=True)
+        layout = give_up_lost_database(options)
+        node_id = load_identity(layout).node_id  # From here on, commands find the node's database in this store.
+        if options.embedded_database:
+            start_database(layout, survey_for_command(options.storage_paths))
+        opened = open_databases(options)
         urls = urls_by_alias(opened)
         if not options.embedded_database:
             require_fit(urls)
         point_django_at(urls)
         install_deployment(opened)
-        yield Recovery(opened, load_identity(find_layout(options.storage_paths)).node_id, stores, request, say)
+        yield Recovery(opened, node_id, stores, request, say)
     finally:
         lock.release()

@@ -12,8 +12,9 @@ from pathlib import Path
 import pytest
 
 from anvil_site.layout import Layout, StorageError
-from anvil_site.node.drives import stores
-from anvil_site.node.drives.stores import StorageLock, load_identity, prepare_stores, refuse_misplaced
+from anvil_site.node.drives import storage_lock
+from anvil_site.node.drives.storage_lock import StorageLock
+from anvil_site.node.drives.stores import load_identity, prepare_stores
 
 
 def test_the_identity_is_made_once_and_private(tmp_path: Path) -> None:
@@ -43,16 +44,6 @@ def test_stores_keep_their_ids_and_move_with_their_drives(tmp_path: Path) -> Non
     moved = prepare_stores([tmp_path / "a", tmp_path / "moved"], layout)
     assert moved[1].store_id == first[1].store_id
     assert moved[1].fault == ""
-
-
-def test_a_node_does_not_begin_anew_on_its_old_stores(tmp_path: Path) -> None:
-    first, second = paths = [tmp_path / "a", tmp_path / "b"]
-    refuse_misplaced(paths)
-    prepare_stores(paths, Layout(first))
-    refuse_misplaced(paths)
-    for wrong in ([second, first], [second], [tmp_path / "not-mounted", second]):
-        with pytest.raises(StorageError, match="store of another node"):
-            refuse_misplaced(wrong)
 
 
 def test_a_known_store_that_lost_its_identity_is_not_made_anew(tmp_path: Path) -> None:
@@ -93,13 +84,14 @@ def test_a_copied_store_is_refused(tmp_path: Path) -> None:
 def test_a_storage_path_that_cannot_be_made_is_refused(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(StorageError, match="cannot be used"):
-        StorageLock([tmp_path / "file" / "below"])
+        StorageLock([]).claim(tmp_path / "file" / "below")
 
 
 def test_the_lock_is_exclusive_and_says_who_has_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     program = (
-        "import sys; from pathlib import Path; from anvil_site.node.drives.stores import StorageLock\n"
-        "root = Path(sys.argv[1]); lock = StorageLock([root, root / 'drive'])\n"
+        "import sys; from pathlib import Path; from anvil_site.node.drives.storage_lock import StorageLock\n"
+        "root = Path(sys.argv[1]); (root / 'drive').mkdir()\n"
+        "lock = StorageLock([root, root / 'drive']); lock.claim(root)\n"
         "print('held', flush=True); sys.stdin.read()"
     )
     with subprocess.Popen(
@@ -110,7 +102,8 @@ def test_the_lock_is_exclusive_and_says_who_has_it(tmp_path: Path, monkeypatch: 
         assert holder.stdout.readline() == "held\n"
         with pytest.raises(StorageError, match=rf"pid {holder.pid}"):
             StorageLock([tmp_path])
-        monkeypatch.setattr(stores, "_DYING_SECONDS", 0.1)
+        (tmp_path / "other").mkdir()
+        monkeypatch.setattr(storage_lock, "_WAIT_SECONDS", 0.1)
         with pytest.raises(StorageError, match=str(tmp_path / "drive")):
             StorageLock([tmp_path / "other", tmp_path / "drive"])
         holder.stdin.close()
@@ -118,10 +111,12 @@ def test_the_lock_is_exclusive_and_says_who_has_it(tmp_path: Path, monkeypatch: 
     StorageLock([tmp_path, tmp_path / "drive"]).release()
 
 
-def test_locking_makes_no_directory_for_a_drive_that_is_not_mounted(tmp_path: Path) -> None:
+def test_no_directory_is_made_for_a_drive_that_is_not_mounted(tmp_path: Path) -> None:
     layout = Layout(tmp_path / "a")
     prepare_stores([tmp_path / "a", tmp_path / "b"], layout)
     shutil.rmtree(tmp_path / "b")
-    StorageLock([tmp_path / "a", tmp_path / "b", tmp_path / "new"]).release()
+    paths = [tmp_path / "a", tmp_path / "b", tmp_path / "new"]
+    StorageLock(paths).release()
+    prepare_stores(paths, layout)
     assert not (tmp_path / "b").exists()
     assert (tmp_path / "new").is_dir()

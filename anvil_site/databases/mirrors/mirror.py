@@ -1,0 +1,274 @@
+"""One mirror of the running database: its WAL receiver, its base backups and its scrubs.
+
+A mirror becomes current in four steps. It receives WAL; it gets a base backup; commits begin to wait for it; and it
+syncs everything that was committed before they did. `MirrorSet` makes the last two transitions, because they concern
+all mirrors.
+"""
+
+from __future__ import annotations
+
+import errno
+import time
+from collections.abc import Callable
+from concurrent.futures import Future
+from dataclasses import dataclass
+from pathlib import Path
+
+import psycopg
+
+from anvil_site.child_process import Account, account_of
+from anvil_site.databases.mirrors import wal
+from anvil_site.databases.mirrors.directory import BaseBackup, MirrorDamaged, MirrorDirectory
+from anvil_site.databases.mirrors.primary import Primary, Progress, SlotProgress
+from anvil_site.databases.mirrors.programs import Program, ProgramFailed
+from anvil_site.databases.mirrors.status import MirrorState, MirrorStatus
+from anvil_site.drive_calls import DriveTimeout, describe, on_drive
+from dataplane.transport.drive_thread import start_drive_call
+
+MIN_WAL_BYTES = 128 << 20
+"""A new base backup is taken when the WAL since the last one exceeds both this and the size of that backup."""
+STALL_SECONDS = 4.0
+"""How long commits wait for a mirror that makes no progress. Requests wait 10 seconds for a lock."""
+REPLACE_AFTER_SECONDS = 20.0
+"""How long a mirror may make no progress before another store gets one."""
+_LOOK_SECONDS = 1.0
+_MAX_RETRY_SECONDS = 30.0
+_STREAM_IS_BROKEN = ("has already been removed", "is ahead of the WAL flush position", "has incorrect size")
+
+
+class MirrorLost(Exception):
+    """The mirror cannot continue and must be built again. `str()` says why."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Files:
+    base: BaseBackup | None
+    base_bytes: int
+    checked_at: float
+
+
+class Mirror:
+    """All methods must be called from one thread, which the receiver does not outlive."""
+
+    def __init__(self, files: MirrorDirectory, primary: Primary, *, is_current: bool) -> None:
+        self.files = files
+        self.is_current = is_current
+        """Whether the node's record lists the mirror as one that holds every acknowledged commit."""
+        self.is_awaited = is_current
+        """Whether commits wait for the mirror."""
+        self.fault = ""
+        """The last reason for which the receiver or a base backup failed."""
+        self._primary = primary
+        self._found = _Files(None, 0, time.time())
+        self._slot = SlotProgress(None, is_synchronous=False, is_lost=False)
+        self._received = 0
+        self._target: int | None = None
+        self._stalled_seconds = 0.0
+        self._receiver: Program | None = None
+        self._receiver_retry = _Retry()
+        self._job: Future[object] | None = None
+        self._job_retry = _Retry()
+        self._barrier: int | None = None
+        self._pruned_for: BaseBackup | None = None
+
+    @property
+    def is_stalled(self) -> bool:
+        return self._stalled_seconds >= STALL_SECONDS
+
+    @property
+    def needs_replacement(self) -> bool:
+        return self._stalled_seconds >= REPLACE_AFTER_SECONDS or self._job_retry.failures >= 3
+
+    @property
+    def reason(self) -> str:
+        """Why the mirror is stalled or needs a replacement."""
+        return self.fault or "its drive does not respond"
+
+    @property
+    def is_starting(self) -> bool:
+        """Whether the mirror is on its way to becoming current, or its receiver is about to connect."""
+        return not self.is_stalled and (not self.is_current or self._slot.flushed is None)
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether nothing will change until the server writes WAL again."""
+        is_receiving = self._receiver is not None and self._receiver.is_running()
+        return self.is_current and is_receiving and self._job is None and self._slot.flushed == self._target
+
+    @property
+    def may_be_awaited(self) -> bool:
+        """Whether the mirror has a base backup and is so close to the server that commits would hardly wait."""
+        if self._found.base is None or self._job is not None or self._slot.flushed is None or self._stalled_seconds:
+            return False
+        return self._target is not None and self._target - self._slot.flushed <= wal.SEGMENT_BYTES
+
+    @property
+    def has_every_commit(self) -> bool:
+        return self.is_awaited and self._slot.is_synchronous and self._has_passed_barrier()
+
+    def status(self) -> MirrorStatus:
+        base = self._found.base
+        state: MirrorState = "current" if self.is_current else "behind" if base and self.is_stalled else "building"
+        segments = 1 if base is None else max(0, self._received - base.start) // wal.SEGMENT_BYTES + 1
+        return MirrorStatus(str(self.files.store), state, self._found.base_bytes + segments * wal.SEGMENT_BYTES)
+
+    def follow(self, progress: Progress, elapsed_seconds: float) -> None:
+        """Take note of the server's progress and keep the receiver running. Raises `MirrorLost` or `PrimaryDamaged`."""
+        self._collect_job(progress)
+        self._look_at_files()
+        if (slot := progress.slots.get(self.files.id)) is None:
+            self._primary.create_slot(self.files.id)
+        else:
+            self._slot = slot
+        self._measure(progress, elapsed_seconds)
+        self._keep_receiving()
+        # These faults may be those of a failing primary, and then this mirror is needed. A stall later it is clear.
+        if self.is_stalled and self._slot.is_lost:
+            raise MirrorLost("it fell too far behind")
+        if self.is_stalled and any(text in self.fault for text in _STREAM_IS_BROKEN):
+            raise MirrorLost(self.fault)
+
+    def maintain(self, scrub_interval_seconds: float) -> None:
+        """Start a base backup, the deletion of older files or a scrub, if one is due."""
+        base = self._found.base
+        if self._job is not None or self._slot.flushed is None or self.is_stalled or not self._job_retry.is_due():
+            return
+        if base is not None and base != self._pruned_for:
+            if self._has_passed_barrier():
+                self._start_job(lambda: self._prune(base))
+        elif base is None or self._received - base.start > max(MIN_WAL_BYTES, self._found.base_bytes):
+            self._start_job(lambda: self._primary.back_up(self.files))
+        elif self.is_current and time.time() - self._found.checked_at >= scrub_interval_seconds:
+            received = self._received
+            self._start_job(lambda: _scrub(self.files, base, received))
+
+    def begin_awaiting(self, *, is_first: bool) -> None:
+        """Note that commits were told to wait for the mirror."""
+        self.is_awaited = True
+        # The checkpointer tells sessions that there is anything to wait for. It has done so after its next checkpoint.
+        self._start_job(self._primary.checkpoint if is_first else lambda: None)
+
+    def kill_receiver(self) -> None:
+        """Stop the acknowledgement of commits. This may be called from any thread."""
+        if (receiver := self._receiver) is not None:
+            receiver.kill()
+
+    def close(self) -> None:
+        if self._receiver is not None:
+            self._receiver.close()
+            self._receiver = None
+
+    def _prune(self, base: BaseBackup) -> None:
+        self.files.prune(base)
+        self._pruned_for = base
+
+    def _has_passed_barrier(self) -> bool:
+        """Whether the mirror has synced all WAL that the server had written when the last job was over."""
+        return self._job is None and self._barrier is not None and (self._slot.flushed or 0) >= self._barrier
+
+    def _start_job(self, function: Callable[[], object]) -> None:
+        self._job, self._barrier = start_drive_call("mirror-job", function), None
+
+    def _collect_job(self, progress: Progress) -> None:
+        if self._job is None:
+            # `progress` is younger than the end of the last job only from the call after the one that collected it.
+            if self._barrier is None and (self._slot.is_synchronous or not self.is_awaited):
+                self._barrier = progress.flushed
+            return
+        if not self._job.done():
+            return
+        job, self._job = self._job, None
+        try:
+            job.result()
+        except MirrorDamaged as error:
+            raise MirrorLost(str(error)) from error
+        except (OSError, ProgramFailed, psycopg.Error) as error:
+            self.fault = describe(error) if isinstance(error, OSError) else " ".join(str(error).split())
+            if not self.is_current:
+                raise MirrorLost(self.fault) from error
+            self._job_retry.failed()
+        else:
+            self._job_retry = _Retry()
+
+    def _look_at_files(self) -> None:
+        try:
+            self._found = on_drive(self.files.store, lambda _: _look_at(self.files), _LOOK_SECONDS)
+        except DriveTimeout:
+            self._barrier = None  # there may be a base backup that is not known yet
+        except FileNotFoundError:
+            raise MirrorLost("its files are gone") from None
+        except OSError as error:
+            raise MirrorLost(describe(error)) from error
+        else:
+            if self._found.base is None and self.is_awaited:
+                raise MirrorLost("its base backup is gone")
+
+    def _measure(self, progress: Progress, elapsed_seconds: float) -> None:
+        flushed = self._slot.flushed
+        if flushed is not None and (flushed > self._received or flushed >= (self._target or progress.flushed)):
+            self._received, self._target, self._stalled_seconds = flushed, progress.flushed, 0.0
+            self._receiver_retry = _Retry()
+            self.fault = self.fault if self._job_retry.failures else ""
+        else:
+            self._stalled_seconds += elapsed_seconds
+
+    def _keep_receiving(self) -> None:
+        if self._receiver is not None and not self._receiver.is_running():
+            self.fault = self._receiver.messages() or "its WAL receiver was killed"
+            self.close()
+        if self._receiver is None and self._receiver_retry.is_due():
+            self._receiver_retry.failed()  # until it makes progress
+            try:
+                account = on_drive(self.files.store, self._prepare_receiver, _LOOK_SECONDS)
+                self._receiver = Program("pg_receivewal", self._primary.receiver_arguments(self.files), account=account)
+            except OSError as error:
+                self.fault = describe(error)
+
+    def _prepare_receiver(self, _: Path) -> Account | None:
+        self.files.prepare_for_receiver()
+        return account_of(self.files.path)
+
+
+class _Retry:
+    """Spaces attempts that keep failing."""
+
+    def __init__(self) -> None:
+        self.failures = 0
+        self._due_at = 0.0
+
+    def is_due(self) -> bool:
+        return time.monotonic() >= self._due_at
+
+    def failed(self) -> None:
+        self._due_at = time.monotonic() + min(0.5 * 2 ** min(self.failures, 10), _MAX_RETRY_SECONDS)
+        self.failures += 1
+
+
+def _look_at(files: MirrorDirectory) -> _Files:
+    files.wal.stat()
+    base = next(iter(files.base_backups()), None)
+    try:
+        checked_at = files.checked_marker.stat().st_mtime
+    except FileNotFoundError:
+        checked_at = 0.0
+    return _Files(base, 0 if base is None else base.path.stat().st_size, checked_at)
+
+
+def _scrub(files: MirrorDirectory, base: BaseBackup, received: int) -> None:
+    """Verify the base backup and the WAL up to `received`. Raises `MirrorDamaged` or OSError."""
+    try:
+        base.verify()
+    except OSError as error:
+        if error.errno != errno.EIO:
+            raise
+        raise MirrorDamaged(f"its base backup cannot be read: {describe(error)}") from error
+    # A second attempt, because the receiver may complete and rename a segment during the first.
+    if not any(_is_intact(files, base, received) for _ in range(2)):
+        raise MirrorDamaged("its WAL is damaged or incomplete")
+    files.checked_marker.touch()
+
+
+def _is_intact(files: MirrorDirectory, base: BaseBackup, received: int) -> bool:
+    segments = wal.segments_in(files.wal)
+    end = wal.valid_end(segments, base.start)
+    return end >= received or (end > 0 and wal.is_clean_end(segments, end) and received % wal.PAGE_BYTES == 0)

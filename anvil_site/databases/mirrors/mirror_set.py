@@ -1,0 +1,337 @@
+"""Keeps the embedded database mirrored: a thread that builds, watches, replaces and checks its mirrors.
+
+The invariant is that every mirror in the node's record holds every acknowledged commit. Commits therefore wait for
+all of them, a mirror is recorded only after commits wait for it, and it is taken out of the record before they stop.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Protocol
+
+import psycopg
+
+from anvil_site.databases.mirrors.directory import MirrorDirectory
+from anvil_site.databases.mirrors.mirror import Mirror, MirrorLost
+from anvil_site.databases.mirrors.placement import Placement
+from anvil_site.databases.mirrors.primary import Primary, PrimaryDamaged, Progress
+from anvil_site.databases.mirrors.primary_check import PrimaryCheck
+from anvil_site.databases.mirrors.status import DatabaseStatus
+from anvil_site.databases.written_log import WrittenLog
+from anvil_site.drive_calls import describe, on_drive
+from anvil_site.layout import Layout
+from dataplane.failpoints import hit
+from dataplane.transport.drive_thread import start_drive_call
+
+logger = logging.getLogger(__name__)
+
+_BUSY_TICK_SECONDS = 0.1
+_TICK_SECONDS = 1.0
+_IDLE_SECONDS = 4.0
+"""How often the server is asked while it writes nothing."""
+_SLACK_BYTES = 64 << 20
+_MAX_COOLDOWN_SECONDS = 600.0
+
+
+@dataclass(frozen=True, slots=True)
+class StoreRoom:
+    """A store that responds and accepts writes."""
+
+    device: int
+    free_bytes: int
+    mirrors: Sequence[MirrorDirectory]
+    """The mirror directories in it, including those that are no longer in use."""
+
+
+class Stores(Protocol):
+    """The node's stores and its record on them."""
+
+    def usable(self) -> Mapping[Path, StoreRoom]: ...
+
+    def record_mirrors(self, mirrors: Sequence[MirrorDirectory]) -> None:
+        """Durably record that exactly these mirrors are current. Raises OSError."""
+
+    def notices(self) -> Sequence[str]: ...
+
+
+@dataclass(frozen=True, slots=True)
+class Upkeep:
+    """What a node does beyond feeding the current mirrors. A command that runs the database does none of it."""
+
+    placement: Placement
+    retained_wal_bytes: int
+    scrub_interval_seconds: float
+    on_damage: Callable[[str], None] | None
+    """Called when the database is damaged and a mirror could replace it. None where that has been tried."""
+
+
+class MirrorSet:
+    """`start()` it after the server, with the mirrors that the server's configuration names; `stop()` it last."""
+
+    def __init__(
+        self,
+        layout: Layout,
+        primary: Primary,
+        current: Sequence[MirrorDirectory],
+        stores: Stores,
+        upkeep: Upkeep | None,
+    ) -> None:
+        self._layout = layout
+        self._primary = primary
+        self._stores = stores
+        self._upkeep = upkeep
+        self._wanted = upkeep.placement.wanted_mirrors(layout.root) if upkeep else len(current)
+        self._mirrors = [Mirror(files, primary, is_current=True) for files in current]
+        self._check = PrimaryCheck(primary)
+        self._log = WrittenLog(layout.postgres)
+        self._asked_at = float("-inf")
+        self._is_configured = False
+        self._is_tidy = False
+        self._faults: dict[Path, _Fault] = {}
+        self._deletions: dict[MirrorDirectory, Future[None]] = {}
+        self._needed_bytes = 0
+        self._published: DatabaseStatus | None = None
+        self._stopping = threading.Event()
+        self._complete = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="mirrors", daemon=True)
+
+    def start(self) -> None:
+        self._thread.start()
+
+    def current(self) -> list[MirrorDirectory]:
+        return [mirror.files for mirror in self._mirrors if mirror.is_current]
+
+    def wait_until_complete(self, timeout_seconds: float) -> None:
+        """Wait until all mirrors are current or no more of them can be built."""
+        self._complete.wait(timeout_seconds)
+
+    def cancel_backups(self) -> None:
+        """End base backups and checks, which would delay the shutdown of the server."""
+        self._upkeep = None
+        self._primary.cancel_backups()
+
+    def stop(self) -> None:
+        """End the thread and with it the receivers. A thread that is stuck on a hung drive is abandoned."""
+        self._stopping.set()
+        self.cancel_backups()
+        if self._thread.is_alive():
+            self._thread.join(3.0)
+        for mirror in tuple(self._mirrors):
+            mirror.kill_receiver()
+
+    def _run(self) -> None:
+        pause = 0.0
+        while not self._stopping.wait(pause):
+            try:
+                self._tick(pause)
+            except psycopg.Error as error:  # the server restarts; nothing is committed meanwhile
+                self._check.note_error(error)
+            except OSError as error:
+                logger.warning("Cannot update the database's mirrors", extra={"reason": describe(error)})
+            except Exception:  # commits would wait for ever if this thread ended
+                logger.exception("Supervision of the database's mirrors failed")
+            self._report()
+            is_busy = any(mirror.is_starting for mirror in self._mirrors)
+            pause = _BUSY_TICK_SECONDS if is_busy else _TICK_SECONDS
+        for mirror in self._mirrors:
+            mirror.close()
+        self._primary.close()
+
+    def _tick(self, elapsed_seconds: float) -> None:
+        """`elapsed_seconds` is the pause before this call: time in which the whole process stood still is no stall."""
+        upkeep = self._upkeep
+        if self._is_idle():
+            return
+        progress = self._primary.progress()
+        self._asked_at = time.monotonic()
+        for mirror in tuple(self._mirrors):
+            try:
+                mirror.follow(progress, elapsed_seconds)
+            except MirrorLost as error:
+                self._discard(mirror, str(error))
+            except PrimaryDamaged as error:
+                self._check.damage = str(error)
+        self._release([mirror for mirror in self._mirrors if mirror.is_awaited and mirror.is_stalled])
+        if upkeep is not None:
+            self._keep_up(upkeep, progress)
+
+    def _is_idle(self) -> bool:
+        if not self._wanted and not self._mirrors and self._is_tidy:
+            self._primary.close()
+            self._delete_unused()
+            return True
+        is_settled = self._is_tidy and all(mirror.is_settled for mirror in self._mirrors)
+        return self._log.is_untouched() and is_settled and time.monotonic() - self._asked_at < _IDLE_SECONDS
+
+    def _keep_up(self, upkeep: Upkeep, progress: Progress) -> None:
+        if self._wanted and not self._is_configured:
+            self._primary.limit_retained_wal(upkeep.retained_wal_bytes)
+            self._is_configured = True
+        if self._wanted:
+            self._check.run(progress.checksum_failures, upkeep.scrub_interval_seconds)
+        for mirror in self._mirrors:
+            self._promote(mirror)
+            if not self._check.damage:
+                mirror.maintain(upkeep.scrub_interval_seconds)
+        if not self._check.damage:
+            self._arrange(upkeep.placement)
+            self._delete_unused()
+        unused_slots = progress.slots.keys() - {mirror.files.id for mirror in self._mirrors}
+        for mirror_id in unused_slots:
+            self._primary.drop_slot(mirror_id)
+        self._is_tidy = not unused_slots
+        if all(mirror.is_current for mirror in self._mirrors):
+            self._complete.set()
+
+    def _promote(self, mirror: Mirror) -> None:
+        if not mirror.is_awaited and mirror.may_be_awaited:
+            awaited = [other.files.id for other in self._mirrors if other.is_awaited]
+            self._primary.wait_for([*awaited, mirror.files.id])
+            mirror.begin_awaiting(is_first=not self.current())
+        elif not mirror.is_current and mirror.has_every_commit:
+            hit("mirror.caught_up")
+            mirror.is_current = True  # also if only some stores take the record: `_release` must undo it then
+            self._stores.record_mirrors(self.current())
+            self._faults.pop(mirror.files.store, None)
+            logger.info("Database mirror is current", extra={"path": str(mirror.files.store)})
+
+    def _release(self, mirrors: Sequence[Mirror]) -> None:
+        """Stop waiting for these mirrors, after the record says that they are not current."""
+        if not any(mirror.is_awaited for mirror in mirrors):
+            return
+        others = [mirror for mirror in self._mirrors if mirror not in mirrors]
+        self._stores.record_mirrors([mirror.files for mirror in others if mirror.is_current])
+        for mirror in mirrors:
+            mirror.is_current = False
+        hit("mirror.unrecorded")
+        self._primary.wait_for([mirror.files.id for mirror in others if mirror.is_awaited])
+        for mirror in mirrors:
+            mirror.is_awaited = False
+            if mirror.is_stalled:
+                extra = {"path": str(mirror.files.store), "reason": mirror.reason}
+                logger.error("Database mirror is behind; commits go on without it", extra=extra)
+
+    def _discard(self, mirror: Mirror, fault: str = "") -> None:
+        self._release([mirror])
+        mirror.close()
+        self._mirrors.remove(mirror)
+        if fault:
+            logger.error("Database mirror lost", extra={"path": str(mirror.files.store), "reason": fault})
+            self._note_fault(mirror.files.store, fault)
+
+    def _note_fault(self, store: Path, reason: str) -> None:
+        earlier = self._faults.get(store)
+        seconds = min(earlier.cooldown_seconds * 2, _MAX_COOLDOWN_SECONDS) if earlier else 2.0
+        self._faults[store] = _Fault(reason, seconds, time.monotonic() + seconds)
+
+    def _arrange(self, placement: Placement) -> None:
+        """Build mirrors on the best stores, and discard the others once those are current."""
+        usable = self._stores.usable()
+        sound = [mirror for mirror in self._mirrors if not mirror.needs_replacement]
+        occupied = [mirror.files.store for mirror in sorted(sound, key=lambda mirror: not mirror.is_current)]
+        devices = {path: room.device for path, room in usable.items() if path in occupied or self._is_free(path)}
+        # A drive that is slow for a moment keeps its mirror. It counts as a device of its own meanwhile.
+        devices |= {path: -1 - number for number, path in enumerate(occupied) if path not in usable}
+        used = [usable[self._layout.root].device] if self._layout.root in usable else []
+        chosen = placement.choose(self._wanted, devices, occupied, used)
+        if not set(chosen) <= set(occupied):
+            self._needed_bytes = self._primary.size_bytes() + _SLACK_BYTES
+            roomy = {
+                path: device
+                for path, device in devices.items()
+                if path in occupied or usable[path].free_bytes >= self._needed_bytes
+            }
+            chosen = placement.choose(self._wanted, roomy, occupied, used)
+        for store in (path for path in chosen if path not in occupied):
+            self._build(store)
+        if sum(files.store in chosen for files in self.current()) >= self._wanted:
+            for mirror in [mirror for mirror in self._mirrors if mirror.files.store not in chosen]:
+                self._discard(mirror, mirror.reason if mirror.needs_replacement else "")
+
+    def _is_free(self, store: Path) -> bool:
+        """Return whether a new mirror may be built on the store now."""
+        if store == self._layout.root or any(mirror.files.store == store for mirror in self._mirrors):
+            return False
+        return store not in self._faults or time.monotonic() >= self._faults[store].until
+
+    def _build(self, store: Path) -> None:
+        files = MirrorDirectory.new(store)
+        try:
+            on_drive(store, lambda _: files.create(), 2.0)
+        except OSError as error:
+            self._note_fault(store, describe(error))
+        else:
+            self._mirrors.append(Mirror(files, self._primary, is_current=False))
+            logger.info("Building a database mirror", extra={"path": str(store)})
+
+    def _delete_unused(self) -> None:
+        """Delete old mirrors, except while the first new one is built: until then they are better than nothing."""
+        if not self.current() and any(mirror.is_starting for mirror in self._mirrors):
+            return
+        in_use = {mirror.files for mirror in self._mirrors}
+        found = {files for room in self._stores.usable().values() for files in room.mirrors}
+        self._deletions = {files: job for files, job in self._deletions.items() if not job.done()}
+        for files in found - in_use - self._deletions.keys():
+            self._deletions[files] = start_drive_call("mirror-job", files.delete)
+
+    def _report(self) -> None:
+        upkeep = self._upkeep
+        if upkeep is None:
+            return
+        if self._check.damage and self.current() and upkeep.on_damage is not None:
+            upkeep.on_damage(self._check.damage)
+        status = self.status()
+        if status != self._published:
+            try:
+                on_drive(self._layout.root, lambda _: status.write(self._layout))
+            except OSError:
+                return  # the watch over the primary store reports that
+            self._published = status
+
+    def status(self) -> DatabaseStatus:
+        mirrors = tuple(mirror.status() for mirror in tuple(self._mirrors))
+        failing = (
+            f"The mirror on {mirror.files.store} is current, but cannot be renewed or checked: {mirror.reason}."
+            for mirror in tuple(self._mirrors)
+            if mirror.is_current and mirror.needs_replacement
+        )
+        problems = tuple(filter(None, (self._damage_problem(), self._shortage_problem(), *failing)))
+        return DatabaseStatus(str(self._layout.root), self._wanted, mirrors, problems, tuple(self._stores.notices()))
+
+    def _damage_problem(self) -> str:
+        if not self._check.damage:
+            return ""
+        return (
+            f"The embedded database on {self._layout.root} is damaged ({self._check.damage}), and no mirror has "
+            "replaced it. See the node's log. If a restart does not repair it, restore a backup."
+        )
+
+    def _shortage_problem(self) -> str:
+        count = len(self.current())
+        if count >= self._wanted:
+            return ""
+        sentences = [f"The embedded database has {count} of {self._wanted} current mirrors."]
+        others = [mirror for mirror in tuple(self._mirrors) if not mirror.is_current]
+        for mirror in others:
+            state = f"is behind: {mirror.reason}" if mirror.is_stalled else "is being built"
+            sentences.append(f"The mirror on {mirror.files.store} {state}.")
+        if count + sum(not mirror.needs_replacement for mirror in others) < self._wanted:
+            sentences += [f"The mirror on {path} failed: {fault.reason}." for path, fault in dict(self._faults).items()]
+            room = f" with {self._needed_bytes >> 20} MiB free" if self._needed_bytes else ""
+            sentences.append(f"Another mirror needs a working store{room}: replace the failed drive or free space.")
+        return " ".join(sentences)
+
+
+@dataclass(frozen=True, slots=True)
+class _Fault:
+    """Why the last mirror on a store failed, and until when no new one is built there."""
+
+    reason: str
+    cooldown_seconds: float
+    until: float

@@ -1,0 +1,53 @@
+"""Decides how many mirrors the embedded database has, and which stores hold them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal
+
+from dataplane.erasure.profile import choose_profile
+
+
+def tolerated_losses(store_count: int) -> int:
+    """Return how many of a node's stores may be lost: the parity shards of its default profile."""
+    profile = choose_profile(store_count)
+    return 0 if profile is None else profile.m
+
+
+@dataclass(frozen=True, slots=True)
+class Placement:
+    paths: Sequence[Path]
+    """All storage paths of the node."""
+    choice: Literal["auto", "off"] | Sequence[Path]
+    """The value of EMBEDDED_DATABASE_MIRRORS."""
+
+    @property
+    def preferred(self) -> Sequence[Path]:
+        return () if isinstance(self.choice, str) else self.choice
+
+    def wanted_mirrors(self, primary: Path) -> int:
+        if self.choice == "auto":
+            return tolerated_losses(len(self.paths))
+        return len(set(self.preferred) - {primary})
+
+    def choose(
+        self, count: int, devices: Mapping[Path, int], occupied: Sequence[Path], used: Collection[int]
+    ) -> list[Path]:
+        """Return up to `count` of the candidates in `devices`, best first.
+
+        The operator's choice counts most. Next come drives that hold no other copy (`used` names devices that do),
+        then the stores in `occupied`, in that order, so that mirrors do not move without a reason.
+        """
+        remaining, used = dict(devices), set(used)
+        chosen: list[Path] = []
+
+        def rank(path: Path) -> tuple[bool, bool, int, int]:
+            seniority = occupied.index(path) if path in occupied else len(occupied)
+            return path not in self.preferred, remaining[path] in used, seniority, self.paths.index(path)
+
+        while remaining and len(chosen) < count:
+            chosen.append(min(remaining, key=rank))
+            used.add(remaining.pop(chosen[-1]))
+        return chosen

@@ -1,0 +1,60 @@
+"""Finds damage in the running database: on a schedule, and whenever a read has met a wrong checksum."""
+
+from __future__ import annotations
+
+import logging
+import time
+from concurrent.futures import Future
+
+import psycopg
+
+from anvil_site.databases.mirrors.primary import Primary, PrimaryDamaged, reports_damage
+from anvil_site.databases.mirrors.programs import ProgramFailed
+from dataplane.transport.drive_thread import start_drive_call
+
+logger = logging.getLogger(__name__)
+
+_RETRY_SECONDS = 30.0
+
+
+class PrimaryCheck:
+    def __init__(self, primary: Primary) -> None:
+        self.damage = ""
+        """What is known to be damaged."""
+        self._primary = primary
+        self._marker = primary.directory / "checked"
+        self._checked_at: float | None = None
+        self._job: Future[None] | None = None
+        self._checked_failures = 0
+        self._retry_at = 0.0
+
+    def run(self, checksum_failures: int, interval_seconds: float) -> None:
+        """Start a check if one is due, or take its result. Raises OSError."""
+        if self._job is not None and self._job.done():
+            job, self._job = self._job, None
+            try:
+                job.result()
+            except PrimaryDamaged as error:
+                self.damage = str(error)
+            except (ProgramFailed, psycopg.Error, OSError) as error:
+                logger.warning("Cannot check the embedded database", extra={"reason": str(error)})
+                self._retry_at, self._checked_failures = time.monotonic() + _RETRY_SECONDS, -1
+            else:
+                self._checked_at = time.time()
+                self._marker.touch()
+        elif self._job is None and not self.damage and time.monotonic() >= self._retry_at:
+            if self._checked_at is None:
+                if not self._marker.exists():
+                    self._marker.touch()  # the first base backup checks everything
+                self._checked_at = self._marker.stat().st_mtime
+            is_due = time.time() - self._checked_at >= interval_seconds
+            if is_due or checksum_failures != self._checked_failures:
+                self._job, self._checked_failures = (
+                    start_drive_call("mirror-job", self._primary.check),
+                    checksum_failures,
+                )
+
+    def note_error(self, error: psycopg.Error) -> None:
+        """Take note of a failed statement: damaged catalogs keep the server from answering at all."""
+        if reports_damage(str(error)):
+            self.damage = " ".join(str(error).split())

@@ -1,0 +1,120 @@
+"""The locks that keep two nodes, or a node and a command, from using the same storage paths."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+from anvil_site.drive_calls import on_drives
+from anvil_site.layout import StorageError
+from anvil_site.node.start.durable_files import make_private_directory
+
+_LOCK_FILE = "node.lock"
+_WAIT_SECONDS = 20.0
+"""How long the children of a killed supervisor, or a command that runs the database, may take to end."""
+
+
+class StorageInUse(StorageError):
+    """Another process holds the lock on a storage path."""
+
+
+class StorageLock:
+    """Locks on the storage paths, held by a node or by a command that runs the embedded database.
+
+    The supervisor's children inherit them, so a node is over only when the last of its processes is.
+    """
+
+    def __init__(self, paths: Sequence[Path]) -> None:
+        """Lock the directories that exist and respond. Raises `StorageError` if another process keeps one."""
+        self._paths = paths
+        self._held: dict[tuple[int, int], int] = {}
+        try:
+            self.lock_stores(paths)
+        except BaseException:
+            self.release()
+            raise
+
+    @property
+    def descriptors(self) -> list[int]:
+        return list(self._held.values())
+
+    def lock_stores(self, paths: Sequence[Path]) -> None:
+        """Also lock the directories that have been created or mounted since. Raises `StorageError`."""
+        opened = on_drives(paths, lambda path: _open(path, os.O_RDONLY | os.O_DIRECTORY))
+        waiting = {path: found for path, found in opened.items() if not isinstance(found, OSError)}
+        try:
+            for path in list(waiting):
+                self._take(*waiting.pop(path), path)
+        finally:
+            for descriptor, _ in waiting.values():
+                os.close(descriptor)
+
+    def claim(self, primary: Path) -> None:
+        """Create and lock the primary store's directory, and leave this node's pid in it. Raises `StorageError`."""
+        try:
+            make_private_directory(primary)
+            self.lock_stores([primary])
+            pid_file = self._take(*_open(primary / _LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW), primary)
+        except OSError as error:
+            raise StorageError(f"The storage path {primary} cannot be used: {error.strerror}.") from error
+        with contextlib.suppress(OSError):  # on a full drive the lock works without the pid
+            os.pwrite(pid_file, f"{os.getpid():<10}\n".encode(), 0)
+
+    def release(self) -> None:
+        for descriptor in self._held.values():
+            os.close(descriptor)
+        self._held.clear()
+
+    def _take(self, descriptor: int, file_id: tuple[int, int], path: Path) -> int:
+        """Lock the opened file unless it is locked already, and return the descriptor that holds the lock."""
+        if file_id in self._held:
+            os.close(descriptor)
+            return self._held[file_id]
+        deadline = time.monotonic() + _WAIT_SECONDS
+        while not _try_lock(descriptor, fcntl.LOCK_EX):
+            holder = self._running_supervisor()
+            if holder or time.monotonic() >= deadline:
+                os.close(descriptor)
+                raise StorageInUse(
+                    f"Another node{f' (pid {holder})' if holder else ''} runs on the storage path {path}; stop it, "
+                    "or give this one a STORAGE_PATH of its own."
+                )
+            time.sleep(0.05)
+        self._held[file_id] = descriptor
+        return descriptor
+
+    def _running_supervisor(self) -> str:
+        """Return the pid of another node that runs on the paths. Any other holder of a lock is about to end."""
+        pids = (pid for pid in on_drives(self._paths, _pid_in_locked_file).values() if isinstance(pid, str))
+        return next((pid for pid in pids if pid != str(os.getpid()) and _is_alive(pid)), "")
+
+
+def _open(path: Path, flags: int) -> tuple[int, tuple[int, int]]:
+    descriptor = os.open(path, flags, 0o600)
+    status = os.fstat(descriptor)
+    return descriptor, (status.st_dev, status.st_ino)
+
+
+def _try_lock(descriptor: int, mode: int) -> bool:
+    try:
+        fcntl.flock(descriptor, mode | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
+def _pid_in_locked_file(path: Path) -> str:
+    with (path / _LOCK_FILE).open("rb") as file:
+        return "" if _try_lock(file.fileno(), fcntl.LOCK_SH) else file.read(32).decode(errors="replace").strip()
+
+
+def _is_alive(pid: str) -> bool:
+    """Whether the process may still be a node's supervisor. A zombie is not."""
+    try:
+        return Path(f"/proc/{int(pid)}/stat").read_text().rsplit(")", 1)[1].split()[0] not in ("Z", "X")
+    except (OSError, ValueError):
+        return False

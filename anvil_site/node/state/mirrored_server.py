@@ -1,0 +1,102 @@
+"""The embedded PostgreSQL together with its mirrors, as a node or a command runs it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from anvil_site.databases.ballast import keep_ballast
+from anvil_site.databases.mirrors import wal
+from anvil_site.databases.mirrors.directory import MirrorDirectory
+from anvil_site.databases.mirrors.mirror_set import MirrorSet, Stores, Upkeep
+from anvil_site.databases.mirrors.primary import Primary, server_settings, write_configuration
+from anvil_site.databases.postgres import EmbeddedPostgres, ServerFailed
+from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe, on_drive, on_drives
+from anvil_site.layout import Layout
+from anvil_site.node.state.record import NodeRecord
+from anvil_site.node.state.survey import Survey
+
+
+class MirroredServer:
+    """`start()` the server, then `mirror()` it before anything is committed. Call both from the main thread."""
+
+    def __init__(
+        self,
+        layout: Layout,
+        settings: Mapping[str, str],
+        survey: Survey,
+        record: NodeRecord | None,
+        *,
+        wants_mirrors: bool,
+    ) -> None:
+        """`record` says which mirrors are current and of which database; `survey` says where their stores are."""
+        listed = record.mirrors if record is not None else {}
+        self._layout = layout
+        self._listed = list(listed)
+        self._present = [mirror for mirror in survey.current_mirrors if mirror.id in listed]
+        self._is_mirrored = wants_mirrors or bool(listed)
+        unfit = (layout.root, *survey.faults)
+        self.continuing = [mirror for mirror in self._present if wants_mirrors and mirror.store not in unfit]
+        """The mirrors that stay current. The record must list only these before `mirror()` is called."""
+        self.system_identifier = record.database if record is not None else ""
+        more = server_settings(layout.postgres) if self._is_mirrored else {}
+        self.server = EmbeddedPostgres(layout.postgres, settings={**settings, **more})
+        self.mirrors: MirrorSet | None = None
+
+    def start(self) -> None:
+        """Start the server. Raises `ServerFailed` if its files are unusable, or `EmbeddedPostgresError`."""
+        self.server.start(before_launch=self._before_launch)
+        keep_ballast(self._layout.postgres)
+
+    def restart(self) -> None:
+        """Start a server that has exited. Raises like `start`, and never creates a new database."""
+        try:
+            on_drive(self._layout.root, lambda _: (self._layout.postgres / "data" / "PG_VERSION").stat())
+        except OSError as error:
+            raise ServerFailed(
+                f"The embedded database in {self._layout.postgres} is lost: {describe(error)}."
+            ) from error
+        self.start()
+
+    def mirror(self, stores: Stores, upkeep: Upkeep | None) -> None:
+        primary = Primary(self.server)
+        if len(self.continuing) < len(self._listed):
+            primary.wait_for([mirror.id for mirror in self.continuing])
+        self.mirrors = MirrorSet(self._layout, primary, self.continuing, stores, upkeep)
+        self.mirrors.start()
+
+    def stop(self) -> None:
+        """Shut the server down while the mirrors still receive, so that they get its last checkpoint."""
+        if self.mirrors is not None:
+            self.mirrors.cancel_backups()
+        self.server.stop()
+        if self.mirrors is not None:
+            self.mirrors.stop()
+
+    def abandon(self) -> None:
+        """End a server whose drive has failed. Without its receivers it cannot acknowledge another commit."""
+        self.server.abandon()
+        if self.mirrors is not None:
+            self.mirrors.stop()
+
+    def _before_launch(self) -> None:
+        current = self._present if self.mirrors is None else self.mirrors.current()
+        control = wal.read_control_data(self._layout.postgres / "data")
+        if current:
+            self._require_up_to_date(control, current)
+        if self._is_mirrored and self.mirrors is None:
+            write_configuration(self._layout.postgres, self._listed)
+        self.system_identifier = control.system_identifier if control else self.system_identifier
+
+    def _require_up_to_date(self, control: wal.ControlData | None, current: Sequence[MirrorDirectory]) -> None:
+        """Refuse a database that lacks WAL which a mirror has: PostgreSQL itself would start without those commits."""
+        if control is None or control.system_identifier != self.system_identifier:
+            raise ServerFailed(f"The control file in {self._layout.postgres} is damaged or that of another database.")
+        by_store = {mirror.store: mirror for mirror in current}
+        ends = on_drives(by_store, lambda store: by_store[store].received_end(), START_TIMEOUT_SECONDS).values()
+        received = max((end for end in ends if isinstance(end, int)), default=0)
+        end = wal.valid_end(wal.segments_in(self._layout.postgres / "data" / "pg_wal"), control.redo_position)
+        if end < received:
+            raise ServerFailed(
+                f"The database in {self._layout.postgres} is damaged or an older copy: its WAL ends at "
+                f"{wal.format_position(end)}, and that of a mirror at {wal.format_position(received)}."
+            )

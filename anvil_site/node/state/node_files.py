@@ -1,0 +1,113 @@
+"""The small files of the primary store that move with it: identity, secrets, credentials and known drives."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import shutil
+import time
+from collections.abc import Iterable
+from pathlib import Path
+
+from anvil_site.configuration.options import Options
+from anvil_site.layout import Layout, StorageError
+from anvil_site.node.start.durable_files import make_private_directory, write_private
+from anvil_site.node.state.secret_shares import Files
+from dataplane.shards.durable_directory import sync_directory
+
+logger = logging.getLogger(__name__)
+
+
+def read_all_files(layout: Layout) -> Files:
+    """Return the files that exist. Raises OSError."""
+    return _read(layout, (layout.identity, layout.jwt_secret, layout.secret_encryption_key, *_changing(layout)))
+
+
+def refresh_files(layout: Layout, earlier: Files) -> Files:
+    """Return `earlier` with the present contents of the files that change while the node runs. Raises OSError.
+
+    A file that has vanished is kept, because a failing drive must not empty the copies. The exception is
+    `credentials.env`, which operators delete on purpose.
+    """
+    files = {**earlier, **_read(layout, _changing(layout))}
+    others = (layout.root / name for name in earlier if name != layout.credentials.name)
+    if not layout.credentials.exists() and all(path.exists() for path in others):
+        files.pop(layout.credentials.name, None)
+    return files
+
+
+def install_files(layout: Layout, files: Files) -> None:
+    """Write the files into a store that becomes the primary one. Raises OSError."""
+    for name, content in files.items():
+        make_private_directory((layout.root / name).parent)
+        write_private(layout.root / name, content)
+
+
+def repair_files(layout: Layout, copies: Files, options: Options) -> None:
+    """Restore a lost identity, server key or list of drives from the copies. Raises `StorageError` or OSError.
+
+    A key file that differs from its copy is refused, unless the old key is among the previous keys in `options`: the
+    file may be damaged, and the copy would be overwritten.
+    """
+    uses_key_file = options.secret_encryption_key is None
+    previous_keys = [key.hex().encode() for _, key in options.secret_encryption_previous_keys]
+    present = read_all_files(layout)
+    key_name, identity_name = _name(layout, layout.secret_encryption_key), _name(layout, layout.identity)
+    lost = copies.keys() - present.keys()
+    if identity_name in present:  # then the operator may have deleted these on purpose
+        lost -= {layout.credentials.name, *(() if uses_key_file else (key_name,))}
+    if identity_name in copies and copies[identity_name] != present.get(identity_name):
+        lost.add(identity_name)
+    if uses_key_file and key_name in present and key_name in copies:
+        copy = copies[key_name].strip().lower()
+        if present[key_name].strip().lower() != copy and copy not in previous_keys:
+            raise StorageError(
+                f"The server key in {layout.secret_encryption_key} differs from its copy on the other stores, with "
+                "which the data is encrypted. Move the file away: the node then restores it. To change the key, "
+                "follow docs/operate/configure.md."
+            )
+    if lost:
+        install_files(layout, {name: copies[name] for name in lost})
+        logger.warning("Restored files from the other stores", extra={"path": str(layout.root), "files": sorted(lost)})
+
+
+def set_aside(store: Path, paths: Iterable[Path]) -> None:
+    """Move those of the store's entries that exist into a new folder below `set-aside/`. Raises OSError."""
+    existing = [path for path in paths if path.exists()]
+    if not existing:
+        return
+    parent = Layout(store).set_aside
+    stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+    make_private_directory(parent)
+    folder = parent / f"{stamp}-{len(list(parent.glob(f'{stamp}-*'))) + 1}"
+    make_private_directory(folder)
+    for path in existing:
+        path.rename(folder / path.name)
+    sync_directory(folder)
+    sync_directory(store)
+    logger.warning("Outdated files were set aside", extra={"path": str(folder), "files": [p.name for p in existing]})
+
+
+def retire_primary(store: Path) -> None:
+    """Set aside what a store holds from a time when it was primary. Raises OSError."""
+    layout = Layout(store)
+    for directory in (layout.run, layout.logs):
+        shutil.rmtree(directory, ignore_errors=True)
+    # `node` goes last: a store that still has it is retired again after a crash.
+    set_aside(store, (layout.postgres, layout.secrets, layout.credentials, layout.node))
+
+
+def _changing(layout: Layout) -> tuple[Path, ...]:
+    return layout.credentials, layout.known_stores, layout.known_mounts, layout.known_members
+
+
+def _read(layout: Layout, paths: Iterable[Path]) -> dict[str, bytes]:
+    files = {}
+    for path in paths:
+        with contextlib.suppress(FileNotFoundError):
+            files[_name(layout, path)] = path.read_bytes()
+    return files
+
+
+def _name(layout: Layout, path: Path) -> str:
+    return str(path.relative_to(layout.root))

@@ -1,0 +1,232 @@
+"""Opens the stores of a node: finds or recovers its primary store, starts the embedded database and keeps both safe."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from anvil_site.configuration.options import Options
+from anvil_site.databases.ballast import free_ballast_if_needed
+from anvil_site.databases.mirrors.mirror_set import Upkeep
+from anvil_site.databases.mirrors.placement import Placement
+from anvil_site.databases.postgres import ServerFailed, create_databases, is_made
+from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe
+from anvil_site.layout import Layout, StorageError
+from anvil_site.node.drives.database_room import kept_bytes, largest_log
+from anvil_site.node.drives.storage_lock import StorageLock
+from anvil_site.node.drives.stores import LocalStore, NodeIdentity, load_identity, prepare_stores
+from anvil_site.node.start.secret_files import ensure_secrets
+from anvil_site.node.state import refusals
+from anvil_site.node.state.mirrored_server import MirroredServer
+from anvil_site.node.state.node_files import repair_files
+from anvil_site.node.state.record import NodeRecord
+from anvil_site.node.state.recovery import Recovery, RecoveryFailed, read_copies
+from anvil_site.node.state.replicas import Replicas
+from anvil_site.node.state.survey import Survey, take_survey
+from anvil_site.node.state.watch import StateWatch
+from dataplane.failpoints import hit
+
+logger = logging.getLogger(__name__)
+
+_REOPEN_TIMEOUT_SECONDS = 10.0
+"""Drives that were in use a moment ago need no time to spin up."""
+_MAX_SCRUB_INTERVAL_SECONDS = 86400.0
+_FIRST_MIRRORS_SECONDS = 60.0
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """Why a running node must open its stores again."""
+
+    reason: str
+    """A complete sentence."""
+    is_damage: bool = False
+    """The database still runs, but must be replaced by a mirror."""
+
+
+class NodeStorage:
+    """One opening of the stores. After a `Failure` the node calls `abandon()` and opens a new instance."""
+
+    layout: Layout
+    identity: NodeIdentity
+    stores: list[LocalStore]
+
+    def __init__(
+        self, options: Options, lock: StorageLock, settings: Mapping[str, str], on_failure: Callable[[Failure], None]
+    ) -> None:
+        """`settings` are those of the embedded server. `on_failure` may be called from any thread, more than once."""
+        self.database: MirroredServer | None = None
+        self._options = options
+        self._lock = lock
+        self._settings = settings
+        self._on_failure = on_failure
+        self._placement = Placement(options.storage_paths, options.embedded_database_mirrors)
+        self._replicas: Replicas | None = None
+        self._watch: StateWatch | None = None
+        self._may_rebuild = True
+        """False once a damaged database has stayed in use because no mirror could replace it."""
+        self._is_first_start = False
+
+    def open(
+        self, *, accept_loss: bool = False, failure: Failure | None = None, remembered: NodeRecord | None = None
+    ) -> None:
+        """Open everything. `failure` and `remembered` come from the previous opening, if the node has been running.
+
+        Raises `StorageError` or `EmbeddedPostgresError`. Call it from the main thread.
+        """
+        timeout_seconds = _REOPEN_TIMEOUT_SECONDS if failure else START_TIMEOUT_SECONDS
+        survey = take_survey(self._options.storage_paths, timeout_seconds, probe=True, remembered=remembered)
+        refusals.refuse_mixed_stores(survey)
+        try:
+            if self._options.embedded_database:
+                record = self._open_database(survey, accept_loss=accept_loss, failure=failure)
+            else:
+                record = self._open_without_database(survey, accept_loss=accept_loss)
+            self._start_replicas(survey, record)
+        except OSError as error:
+            place = f" {error.filename}" if error.filename else ""
+            raise StorageError(f"The node cannot write its state{place}: {describe(error)}.") from error
+
+    def finish_start(self) -> None:
+        """Copy the credentials that the start has written, and give a new database its mirrors before it is used."""
+        assert self._watch is not None
+        try:
+            self._watch.share_changed_files()
+        except OSError as error:
+            logger.warning("Cannot copy the node's secrets to its stores yet", extra={"reason": describe(error)})
+        if self._is_first_start and self.database is not None and self.database.mirrors is not None:
+            self.database.mirrors.wait_until_complete(_FIRST_MIRRORS_SECONDS)
+
+    def close(self) -> None:
+        if self._watch is not None:
+            self._watch.stop()
+        if self.database is not None:
+            self.database.stop()
+        if self._replicas is not None:
+            self._replicas.close()
+
+    def abandon(self) -> NodeRecord | None:
+        """End everything without waiting for the primary store, and return the last record."""
+        if self._watch is not None:
+            self._watch.stop()
+        record = None if self._replicas is None else self._replicas.close()
+        if self.database is not None:
+            self.database.abandon()
+        return record
+
+    def _open_database(self, survey: Survey, *, accept_loss: bool, failure: Failure | None) -> NodeRecord | None:
+        """Start the database, after a recovery if it needs one, and return the record that describes it."""
+        if survey.record is None:
+            layout = Layout(survey.primary or survey.paths[0])
+            refusals.refuse_empty_start(survey, layout)
+            self._is_first_start = not any(facts.was_used for facts in survey.found.values())
+            self._start_database(layout, survey, None)
+            return None
+        if not accept_loss:
+            refusals.refuse_rivals(survey)
+        record, primary = survey.record_at_present_paths(new_epoch=accept_loss), survey.primary
+        if primary is None or primary in survey.faults or not survey.found[primary].has_database:
+            reason = survey.lost_database()
+        elif failure is not None and failure.is_damage:
+            reason = failure.reason
+        else:
+            if not accept_loss:
+                refusals.refuse_possibly_outdated(survey)
+            try:
+                return self._start_database(Layout(primary), survey, record)
+            except ServerFailed as error:
+                if not record.mirrors:
+                    raise
+                reason = str(error)
+        logger.error("The embedded database needs recovery", extra={"reason": reason})
+        try:
+            recovery = Recovery(survey, record, self._placement, accept_loss)
+            record = recovery.rebuild_database({**self._settings, "wal_keep_size": "32MB"})
+        except RecoveryFailed as error:
+            if reason == survey.lost_database():
+                used = [path for path, facts in survey.found.items() if facts.was_used]
+                raise StorageError(refusals.database_lost(f"{reason} {error}", used)) from error
+            if failure is None or not failure.is_damage:
+                raise StorageError(f"{reason} No mirror could replace it, and nothing was changed. {error}") from error
+            logger.error("The damaged database stays in use", extra={"reason": str(error)})
+            self._may_rebuild = False
+        return self._start_database(Layout(Path(record.stores[record.primary])), survey, record)
+
+    def _start_database(self, layout: Layout, survey: Survey, record: NodeRecord | None) -> NodeRecord | None:
+        """Return the record without the mirrors that cannot continue."""
+        free_ballast_if_needed(layout.postgres)
+        self._claim(layout, survey)
+        if record is not None and record.database and self._options.secret_encryption_key is None:
+            refusals.refuse_missing_key(layout)
+        settings = {"max_wal_size": largest_log(layout.root), **self._settings}
+        wants_mirrors = self._placement.wanted_mirrors(layout.root) > 0
+        database = MirroredServer(layout, settings, survey, record, wants_mirrors=wants_mirrors)
+        if not is_made(layout.postgres):
+            logger.info("First start: creating the database, which can take half a minute")
+        database.start()
+        self.database = database
+        if record is None:
+            return None
+        return record.changed(mirrors={mirror.id: record.mirrors[mirror.id] for mirror in database.continuing})
+
+    def _open_without_database(self, survey: Survey, *, accept_loss: bool) -> NodeRecord | None:
+        primary = survey.primary
+        record = None if survey.record is None else survey.record_at_present_paths(new_epoch=bool(survey.rivals))
+        if record is not None and (primary is None or primary in survey.faults):
+            reason = f"The node's identity was on {survey.absence(record.primary)}."
+            try:
+                record = Recovery(survey, record, self._placement, accept_loss).move_node_files()
+            except RecoveryFailed as error:
+                if record.database or primary is not None:
+                    raise StorageError(f"{reason} {error}") from error
+                logger.warning("The node starts with a new identity", extra={"reason": reason})
+                record, primary = None, None
+            else:
+                primary = Path(record.stores[record.primary])
+                logger.warning("The node's identity was restored", extra={"path": str(primary), "reason": reason})
+        self._claim(Layout(primary or survey.paths[0]), survey if record is not None else None)
+        return record
+
+    def _claim(self, layout: Layout, survey: Survey | None) -> None:
+        """Make `layout` that of this node, and restore its files from the shares of `survey` where they are lost."""
+        self._lock.claim(layout.root)
+        self.layout = layout
+        if survey is not None and (copies := read_copies(survey)) is not None:
+            repair_files(layout, copies, self._options)
+
+    def _start_replicas(self, survey: Survey, record: NodeRecord | None) -> None:
+        layout, database = self.layout, self.database
+        if database is not None:
+            ensure_secrets(layout)
+        self.identity = load_identity(layout)
+        self.stores = prepare_stores(self._options.storage_paths, layout)
+        self._lock.lock_stores([store.path for store in self.stores if not store.fault])
+        paths = {store.store_id: str(store.path) for store in self.stores}
+        if record is None or record.node_id != self.identity.node_id:
+            primary = next(store.store_id for store in self.stores if store.path == layout.root)
+            record = NodeRecord(self.identity.node_id, primary, paths)
+        mirrors = {mirror_id: store_id for mirror_id, store_id in record.mirrors.items() if store_id in paths}
+        identifier = database.system_identifier if database is not None else record.database
+        self._replicas = Replicas(record.changed(stores=paths, database=identifier, mirrors=mirrors), survey.paths)
+        self._replicas.synchronize(START_TIMEOUT_SECONDS)
+        self._watch = StateWatch(
+            self._replicas, has_database=database is not None, on_failure=lambda why: self._on_failure(Failure(why))
+        )
+        self._watch.start()
+        if database is not None:
+            database.mirror(self._replicas, self._upkeep())
+            create_databases(database.server.url("postgres"))
+            hit("node.databases_made")
+
+    def _upkeep(self) -> Upkeep:
+        def on_damage(damage: str) -> None:
+            self._on_failure(Failure(f"The embedded database is damaged: {damage}.", is_damage=True))
+
+        return Upkeep(
+            self._placement,
+            retained_wal_bytes=kept_bytes(self.layout.root) // 4,
+            scrub_interval_seconds=min(self._options.scrub_interval_seconds, _MAX_SCRUB_INTERVAL_SECONDS),
+            on_damage=on_damage if self._may_rebuild else None,
+        )

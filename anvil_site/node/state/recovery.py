@@ -1,0 +1,197 @@
+"""Makes another store primary, and rebuilds the embedded database there from the best mirror.
+
+Until the new record is written nothing that exists is changed, and afterwards the mirror that was used stays current.
+A recovery that is interrupted at any point is therefore simply done again.
+"""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+import psycopg
+
+from anvil_site.databases.mirrors import wal
+from anvil_site.databases.mirrors.directory import MirrorDamaged, MirrorDirectory
+from anvil_site.databases.mirrors.placement import Placement
+from anvil_site.databases.mirrors.restore import RestorePoint, restore, restore_points
+from anvil_site.databases.postgres import EmbeddedPostgresError
+from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe, on_drives
+from anvil_site.layout import Layout
+from anvil_site.node.state.node_files import install_files, read_all_files, retire_primary, set_aside
+from anvil_site.node.state.record import NodeRecord
+from anvil_site.node.state.refusals import ACCEPT_FLAG, missing_stores
+from anvil_site.node.state.replicas import Replicas
+from anvil_site.node.state.secret_shares import Files, combine_shares, read_shares
+from anvil_site.node.state.survey import Survey
+from dataplane.failpoints import hit
+from dataplane.shards.durable_directory import sync_directory
+
+logger = logging.getLogger(__name__)
+
+
+class RecoveryFailed(Exception):
+    """Nothing was changed. `str()` is one or more sentences that say what is known."""
+
+
+@dataclass(frozen=True, slots=True)
+class Recovery:
+    survey: Survey
+    record: NodeRecord
+    """The newest record, with the stores at their present paths."""
+    placement: Placement
+    accept_loss: bool
+
+    def move_node_files(self) -> NodeRecord:
+        """Make another store primary for a node without an embedded database. Raises `RecoveryFailed` or OSError."""
+        self._require_quorum()
+        files = self._files()
+        for target in self._targets(1 << 20, source=None):
+            return self._commit(target, files, self.record.mirrors)
+        raise RecoveryFailed("No other store accepts writes.")
+
+    def rebuild_database(self, settings: Mapping[str, str]) -> NodeRecord:
+        """Rebuild the database and return the record of the new generation. Raises `RecoveryFailed` or OSError."""
+        self._require_quorum()
+        findings: list[str] = []
+        points = self._points(findings)
+        files = self._files() if points else {}
+        for point in points:
+            try:
+                point.base.verify()
+                target = self._restore(point, settings, findings)
+            except (MirrorDamaged, OSError) as error:
+                findings.append(_damaged(point.mirror, error))
+                continue
+            if target is not None:
+                for finding in findings:
+                    logger.warning(finding)
+                return self._install(point, target, files)
+        raise RecoveryFailed(" ".join(findings))
+
+    def _require_quorum(self) -> None:
+        if not self.survey.has_quorum and not self.accept_loss:
+            raise RecoveryFailed(
+                f"No other store takes over, because {missing_stores(self.survey)} Mount more of them, or start the "
+                f"node once with {ACCEPT_FLAG} to go on with the newest state that is left."
+            )
+
+    def _files(self) -> Files:
+        files = read_copies(self.survey)
+        if files is None and self.survey.primary is not None:
+            files = read_all_files(Layout(self.survey.primary))
+        if files is None:
+            raise RecoveryFailed("The stores that are left cannot restore the node's secrets; that takes two of them.")
+        return files
+
+    def _points(self, findings: list[str]) -> list[RestorePoint]:
+        """Return the points that may be restored, best first, and add to `findings` why the others may not."""
+        current = self.survey.current_mirrors
+        assert self.survey.record is not None
+        absent = {store for store in self.survey.record.mirrors.values() if self.survey.path_of(store) is None}
+        findings += [f"The mirror on {self.survey.absence(store)} is unavailable." for store in sorted(absent)]
+        if not self.record.mirrors:
+            findings.append("It had no current mirror.")
+        points: list[RestorePoint] = []
+        doubtful: list[RestorePoint] = []
+        for mirror in dict.fromkeys([*current, *self._all_mirrors()]):
+            try:
+                found = restore_points(mirror)
+            except (MirrorDamaged, OSError) as error:
+                findings += [_damaged(mirror, error)] if mirror in current else []
+                continue
+            for point in found:
+                (points if mirror in current and point.is_complete else doubtful).append(point)
+        if not self.accept_loss:
+            findings += [_doubt(point, point.mirror in current) for point in _best_first(doubtful)[:1]]
+            return _best_first(points)
+        return [*_best_first(points), *_best_first(doubtful)]
+
+    def _all_mirrors(self) -> Iterator[MirrorDirectory]:
+        """Yield the mirrors of this history, whether they are current or not."""
+        stores = [path for path, record in self.survey.records.items() if self.record.descends_from(record)]
+        for found in on_drives(stores, MirrorDirectory.all_in).values():
+            yield from () if isinstance(found, OSError) else found
+
+    def _targets(self, size_bytes: int, source: Path | None) -> list[Path]:
+        """Return the stores that could become primary, best first. The source's drive keeps its mirror if it can."""
+        survey = self.survey
+        devices = {
+            path: facts.device
+            for path, facts in survey.found.items()
+            if facts.store_id in self.record.stores and path not in survey.faults and facts.free_bytes >= size_bytes
+        }
+        mirrors = [mirror.store for mirror in survey.current_mirrors]
+        ranked = sorted(devices, key=lambda path: (path != survey.primary, path == source, path in mirrors))
+        used = [survey.found[source].device] if source is not None and survey.primary not in devices else []
+        return self.placement.choose(len(devices), devices, ranked, used)
+
+    def _restore(self, point: RestorePoint, settings: Mapping[str, str], findings: list[str]) -> Path | None:
+        """Restore the point on the first store that takes it, and return that store."""
+        targets = self._targets(point.size_bytes, point.mirror.store)
+        if not targets:
+            findings.append(f"No store has the {point.size_bytes >> 20} MiB free that the database needs.")
+        for target in targets[:3]:
+            extra = {"mirror": str(point.mirror.store), "path": str(target), "bytes": point.size_bytes}
+            logger.warning("Rebuilding the embedded database from a mirror", extra=extra)
+            try:
+                restore(point, Layout(target).restoring, settings)
+            except (EmbeddedPostgresError, psycopg.Error, OSError) as error:
+                reason = describe(error) if isinstance(error, OSError) else " ".join(str(error).split()).rstrip(".")
+                findings.append(f"Restoring the mirror of {point.mirror.store} on {target} failed: {reason}.")
+            else:
+                return target
+        return None
+
+    def _install(self, point: RestorePoint, target: Path, files: Files) -> NodeRecord:
+        hit("recovery.replayed")
+        source, layout = point.mirror, Layout(target)
+        # Other mirrors may hold WAL or pages from behind the restored position, so only the source can continue.
+        is_whole = source.id in self.record.mirrors and point.is_complete and point.base == source.base_backups()[0]
+        record = self._commit(target, files, {source.id: self.record.mirrors[source.id]} if is_whole else {})
+        hit("recovery.recorded")
+        set_aside(target, [layout.postgres])
+        layout.restoring.rename(layout.postgres)
+        sync_directory(target)
+        extra = {"path": str(target), "generation": record.generation, "position": wal.format_position(point.end)}
+        logger.warning("The embedded database was rebuilt from a mirror", extra=extra)
+        return record
+
+    def _commit(self, target: Path, files: Files, mirrors: Mapping[str, str]) -> NodeRecord:
+        if target != self.survey.primary:
+            retire_primary(target)
+            install_files(Layout(target), files)
+        record = self.record.next_generation(primary=self.survey.found[target].store_id, mirrors=dict(mirrors))
+        Replicas(record, self.survey.paths).synchronize(START_TIMEOUT_SECONDS)
+        return record
+
+
+def read_copies(survey: Survey) -> Files | None:
+    """Return the node's files as the shares on its stores have them, or None if these are too few."""
+    if survey.node_id is None:
+        return None
+    found = on_drives(survey.records, read_shares).values()
+    return combine_shares((shares for shares in found if not isinstance(shares, OSError)), survey.node_id)
+
+
+def _best_first(points: list[RestorePoint]) -> list[RestorePoint]:
+    return sorted(points, key=lambda point: (point.end, point.base.start), reverse=True)
+
+
+def _damaged(mirror: MirrorDirectory, error: Exception) -> str:
+    return f"The mirror on {mirror.store} is damaged: {describe(error) if isinstance(error, OSError) else error}."
+
+
+def _doubt(point: RestorePoint, is_current: bool) -> str:
+    if is_current:
+        state = f"has damaged WAL behind the position {wal.format_position(point.end)}"
+    else:
+        written_at = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(point.mirror.wal.stat().st_mtime))
+        state = f"stopped receiving changes at some time after {written_at}"
+    return (
+        f"The mirror on {point.mirror.store} {state}, so it may lack acknowledged writes. To use it anyway, start "
+        f"the node once with {ACCEPT_FLAG}."
+    )

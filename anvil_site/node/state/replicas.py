@@ -1,0 +1,176 @@
+"""Keeps the node record and the secret shares on all stores up to date, and retires drives that return."""
+
+from __future__ import annotations
+
+import errno
+import shutil
+import threading
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from anvil_site.databases.mirrors.directory import MIRROR_DIRECTORY, MirrorDirectory
+from anvil_site.databases.mirrors.mirror_set import StoreRoom
+from anvil_site.drive_calls import on_drive, on_drives, probe_writes
+from anvil_site.layout import Layout
+from anvil_site.node.state.node_files import retire_primary, set_aside
+from anvil_site.node.state.record import RECOVERY_DIRECTORY, NodeRecord, write_record
+from anvil_site.node.state.secret_shares import Files, Split, read_shares, split_files, write_share
+from anvil_site.node.state.survey import PathFacts, look_at
+from dataplane.failpoints import hit
+from dataplane.shards.durable_directory import sync_directory
+from dataplane.shards.identity import IDENTITY_FILE
+
+_TIMEOUT_SECONDS = 3.0
+"""Commits wait this long when a mirror must be taken out of the record and a drive has just begun to hang."""
+
+
+class RivalStore(OSError):
+    """The store has been primary in another history of the node."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Replica:
+    """A store after a synchronization."""
+
+    room: StoreRoom
+    share_names: frozenset[str] = frozenset()
+    set_aside: Sequence[Path] = field(default_factory=tuple)
+
+
+class Replicas:
+    """The only writer of the record while the node runs. It is safe to use from any thread."""
+
+    def __init__(self, record: NodeRecord, paths: Sequence[Path], *, is_command: bool = False) -> None:
+        """Only stores among `paths` are touched. A command writes nothing but the record."""
+        self._paths = paths
+        self.record = record
+        self.faults: Mapping[Path, OSError] = {}
+        """The stores that the last synchronization did not reach."""
+        self._is_command = is_command
+        self._replicas: Mapping[Path, _Replica] = {}
+        self._split: Split | None = None
+        self._found_empty = set(paths)
+        """The stores that lacked the record's directory at the last look."""
+        self._lock = threading.Lock()
+        self._is_closed = False
+
+    @property
+    def primary(self) -> Path:
+        return Path(self.record.stores[self.record.primary])
+
+    def synchronize(self, timeout_seconds: float = _TIMEOUT_SECONDS) -> None:
+        """Bring every store that responds up to date. Raises OSError if the primary store is not among them."""
+        with self._lock:
+            self._synchronize(timeout_seconds)
+
+    def share(self, files: Files, timeout_seconds: float = _TIMEOUT_SECONDS) -> None:
+        """Replace the shares on the stores by shares of `files`. Raises OSError like `synchronize`."""
+        with self._lock:
+            paths = [Path(path) for path in self.record.stores.values()]
+            if len(paths) > 1:
+                names = [name for replica in self._replicas.values() for name in replica.share_names]
+                self._split = split_files(files, self.record.node_id, paths, names)
+                self._synchronize(timeout_seconds)
+
+    def record_mirrors(self, mirrors: Sequence[MirrorDirectory]) -> None:
+        """Record that exactly these mirrors are current. Raises OSError.
+
+        Mirrors also stall when the primary store fails. They stay in the record then, because they will be needed.
+        """
+        on_drive(self.primary, self._require_working_database, _TIMEOUT_SECONDS)
+        with self._lock:
+            ids = {Path(path): store_id for store_id, path in self.record.stores.items()}
+            if not self._is_closed:
+                self.record = self.record.changed(mirrors={mirror.id: ids[mirror.store] for mirror in mirrors})
+            self._synchronize(_TIMEOUT_SECONDS)
+
+    def usable(self) -> Mapping[Path, StoreRoom]:
+        return {path: replica.room for path, replica in self._replicas.items()}
+
+    def notices(self) -> Sequence[str]:
+        return [
+            f"{folder} holds outdated files of the node's database, which are not used. Delete that folder when "
+            "`anvil verify` passes and nothing is missing."
+            for replica in self._replicas.values()
+            for folder in replica.set_aside
+        ]
+
+    def close(self) -> NodeRecord:
+        """Refuse all further changes, and return the last record."""
+        with self._lock:
+            self._is_closed = True
+            return self.record
+
+    def _require_working_database(self, path: Path) -> None:
+        self._look_at_store(path, self.record.primary)
+        Layout(path).control_file.stat()
+        probe_writes(path)
+
+    @staticmethod
+    def _look_at_store(path: Path, store_id: str) -> PathFacts:
+        facts = look_at(path)
+        if facts.store_id != store_id:
+            raise OSError(errno.ENODEV, f"its {IDENTITY_FILE} is gone, unreadable or that of another store")
+        return facts
+
+    def _synchronize(self, timeout_seconds: float) -> None:
+        if self._is_closed:
+            raise OSError(errno.ESHUTDOWN, "the node is stopping")
+        record, split, primary = self.record, self._split, self.primary
+        ids = {Path(path): store_id for store_id, path in record.stores.items() if Path(path) in self._paths}
+        holders = {path for path, replica in self._replicas.items() if split and split.name in replica.share_names}
+
+        def update(path: Path) -> _Replica:
+            return self._update(path, ids[path], record, split, is_everywhere=holders == ids.keys())
+
+        outcomes = on_drives([path for path in ids if path != primary], update, timeout_seconds)
+        outcomes |= on_drives([primary], update, timeout_seconds)
+        self._replicas = {path: found for path, found in outcomes.items() if isinstance(found, _Replica)}
+        self.faults = {path: error for path, error in outcomes.items() if isinstance(error, OSError)}
+        if primary in self.faults:
+            raise self.faults[primary]
+
+    def _update(
+        self, path: Path, store_id: str, record: NodeRecord, split: Split | None, *, is_everywhere: bool
+    ) -> _Replica:
+        facts, layout = self._look_at_store(path, store_id), Layout(path)
+        if facts.record is not None and record.conflicts_with(facts.record, store_id):
+            raise RivalStore(errno.EEXIST, "it has run the database without the other stores")
+        if facts.is_read_only:
+            raise OSError(errno.EROFS, "it is mounted read-only")
+        if not self._is_command:
+            self._make_directory(path)
+            _retire(path, facts, record, is_primary=store_id == record.primary)
+        if facts.record != record or facts.is_outdated:
+            write_record(path, record)
+            hit("node.record_written")
+        room = StoreRoom(facts.device, facts.free_bytes, MirrorDirectory.all_in(path))
+        if self._is_command:
+            return _Replica(room)
+        shares = read_shares(path)
+        if split is not None:
+            write_share(path, split, shares, is_everywhere=is_everywhere)
+        names = frozenset([*shares, *([split.name] if split else [])])
+        return _Replica(room, names, sorted(layout.set_aside.iterdir()) if layout.set_aside.is_dir() else ())
+
+    def _make_directory(self, path: Path) -> None:
+        """Create the record's directory, but not at the first sight of its loss: the store may be being deleted."""
+        if not (path / RECOVERY_DIRECTORY).is_dir():
+            if path not in self._found_empty:
+                self._found_empty.add(path)
+                raise OSError(errno.ENOENT, f"its directory {RECOVERY_DIRECTORY} is gone")
+            (path / RECOVERY_DIRECTORY).mkdir(mode=0o700)
+            sync_directory(path)
+        self._found_empty.discard(path)
+
+
+def _retire(path: Path, facts: PathFacts, record: NodeRecord, *, is_primary: bool) -> None:
+    """Set aside what the store holds from an earlier role or from another history."""
+    if not is_primary:
+        if facts.has_identity or facts.has_database:
+            retire_primary(path)
+        if Layout(path).restoring.exists():
+            shutil.rmtree(Layout(path).restoring)
+    if facts.record is not None and facts.record.epoch < record.epoch and not record.descends_from(facts.record):
+        set_aside(path, [path / MIRROR_DIRECTORY])

@@ -1,0 +1,111 @@
+"""Copies of the node's identity and secrets on all stores, of which a single store reveals nothing.
+
+The files are encrypted with a random key, which Shamir's scheme splits into one share for each store. Any two shares
+restore it. With two stores in all, one must be enough.
+"""
+
+from __future__ import annotations
+
+import base64
+import itertools
+import json
+import os
+import re
+import secrets
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from Cryptodome.Protocol.SecretSharing import Shamir
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+from anvil_site.node.start.durable_files import write_private
+from anvil_site.node.state.record import RECOVERY_DIRECTORY
+
+Files = Mapping[str, bytes]
+"""Contents by path, relative to the primary store."""
+
+_FORMAT = 1
+_NAME = re.compile(r"secrets-(\d{10})-[0-9a-f]{8}\.json")
+_KEY_BYTES = 32
+_BLOCK_BYTES = 16  # what the library splits at a time
+_NONCE = bytes(12)  # each key encrypts one message
+
+
+@dataclass(frozen=True, slots=True)
+class Split:
+    """One encryption of the files, as the file that each store gets."""
+
+    name: str
+    contents: Mapping[Path, bytes]
+
+
+def split_files(files: Files, node_id: str, stores: Sequence[Path], earlier_names: Iterable[str]) -> Split:
+    """Encrypt the files for the stores, under a name that sorts behind `earlier_names`."""
+    number = max((int(match[1]) for name in earlier_names if (match := _NAME.fullmatch(name))), default=0) + 1
+    key, threshold = secrets.token_bytes(_KEY_BYTES), 2 if len(stores) > 2 else 1
+    plain = json.dumps({name: _encode(content) for name, content in files.items()}).encode()
+    sealed = _encode(AESGCM(key).encrypt(_NONCE, plain, node_id.encode()))
+    blocks = [Shamir.split(threshold, len(stores), block, False) for block in _blocks(key)]
+    contents = {}
+    for store, shares in zip(stores, zip(*blocks, strict=True), strict=True):
+        share = _encode(b"".join(value for _, value in shares))
+        document = {"format": _FORMAT, "threshold": threshold, "index": shares[0][0], "share": share, "files": sealed}
+        contents[store] = json.dumps(document).encode() + b"\n"
+    return Split(f"secrets-{number:010d}-{secrets.token_hex(4)}.json", contents)
+
+
+def read_shares(store: Path) -> dict[str, bytes]:
+    """Return the store's share files by name. Raises OSError."""
+    directory = store / RECOVERY_DIRECTORY
+    names = os.listdir(directory) if directory.is_dir() else []
+    return {name: (directory / name).read_bytes() for name in names if _NAME.fullmatch(name)}
+
+
+def write_share(store: Path, split: Split, present: Mapping[str, bytes], *, is_everywhere: bool) -> None:
+    """Give the store its share, and delete older ones. `present` is what `read_shares` found. Raises OSError.
+
+    Until all stores have the new share, the oldest one stays: it fits that of a store which is absent now.
+    """
+    directory = store / RECOVERY_DIRECTORY
+    if present.get(split.name) != split.contents[store]:
+        write_private(directory / split.name, split.contents[store])
+    for name in sorted(present.keys() - {split.name})[0 if is_everywhere else 1 :]:
+        (directory / name).unlink()
+
+
+def combine_shares(stores: Iterable[Mapping[str, bytes]], node_id: str) -> Files | None:
+    """Return the newest files that the stores' shares decrypt, or None. Damaged shares are passed over."""
+    by_name: dict[str, list[bytes]] = {}
+    for shares in stores:
+        for name, content in shares.items():
+            by_name.setdefault(name, []).append(content)
+    for name in sorted(by_name, reverse=True):
+        for count in (1, 2):
+            for contents in itertools.permutations(by_name[name], count):
+                if (files := _decrypt(contents, node_id)) is not None:
+                    return files
+    return None
+
+
+def _decrypt(contents: Sequence[bytes], node_id: str) -> Files | None:
+    try:
+        documents = [json.loads(content) for content in contents]
+        if any(document["format"] != _FORMAT or document["threshold"] != len(documents) for document in documents):
+            return None
+        indexes = [document["index"] for document in documents]
+        shares = zip(*(_blocks(base64.b64decode(document["share"])) for document in documents), strict=True)
+        key = b"".join(Shamir.combine(list(zip(indexes, block, strict=True)), False) for block in shares)
+        plain = AESGCM(key).decrypt(_NONCE, base64.b64decode(documents[0]["files"]), node_id.encode())
+    except (ValueError, KeyError, TypeError, InvalidTag):
+        return None
+    return {name: base64.b64decode(content) for name, content in json.loads(plain).items()}
+
+
+def _blocks(value: bytes) -> list[bytes]:
+    return [value[start : start + _BLOCK_BYTES] for start in range(0, len(value), _BLOCK_BYTES)]
+
+
+def _encode(value: bytes) -> str:
+    return base64.b64encode(value).decode()

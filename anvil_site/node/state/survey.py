@@ -1,0 +1,188 @@
+"""Reads all storage paths of a node and finds its newest record and its primary store. Nothing is changed."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from anvil_site.databases.mirrors.directory import MirrorDirectory
+from anvil_site.databases.postgres import is_made
+from anvil_site.drive_calls import DriveTimeout, describe, on_drives, probe_writes
+from anvil_site.layout import Layout
+from anvil_site.node.state.record import NodeRecord, read_record
+from dataplane.shards.identity import IDENTITY_FILE, NotAStore, read_identity
+
+
+@dataclass(frozen=True, slots=True)
+class PathFacts:
+    """What a storage path holds."""
+
+    store_id: str | None
+    """None unless it has a readable `store.json`."""
+    record: NodeRecord | None
+    is_outdated: bool
+    """The store could not take a newer record than the one that it has."""
+    has_identity: bool
+    has_database: bool
+    was_used: bool
+    """A node has been started on it."""
+    device: int
+    free_bytes: int
+    is_read_only: bool
+
+
+def look_at(path: Path) -> PathFacts:
+    """Raises OSError, or `StorageError` for a format of a later version."""
+    layout, space = Layout(path), os.statvfs(path)
+    try:
+        store_id: str | None = read_identity(path).id
+    except NotAStore:
+        store_id = None
+    record, is_outdated = read_record(path)
+    return PathFacts(
+        store_id=store_id,
+        record=record,
+        is_outdated=is_outdated,
+        has_identity=layout.node.exists(),
+        has_database=is_made(layout.postgres),
+        was_used=record is not None or layout.node.exists() or (path / IDENTITY_FILE).exists(),
+        device=path.stat().st_dev,
+        free_bytes=space.f_bavail * space.f_frsize,
+        is_read_only=bool(space.f_flag & os.ST_RDONLY),
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    paths: Sequence[Path]
+    found: Mapping[Path, PathFacts]
+    """The paths that exist and respond."""
+    faults: Mapping[Path, OSError]
+    """The paths that cannot be read, or were probed and cannot be written."""
+    owners: Mapping[Path, str]
+    """The id of the node that each path belongs to, where that is known."""
+    node_id: str | None
+    record: NodeRecord | None
+    """The newest record of the node. There is none before its first start with a version that writes records."""
+
+    def path_of(self, store_id: str) -> Path | None:
+        return next((path for path, facts in self.found.items() if facts.store_id == store_id), None)
+
+    @property
+    def records(self) -> dict[Path, NodeRecord]:
+        """The node's records on its stores."""
+        return {
+            path: facts.record
+            for path, facts in self.found.items()
+            if facts.record is not None and facts.record.node_id == self.node_id and facts.store_id is not None
+        }
+
+    @property
+    def primary(self) -> Path | None:
+        """The primary store, or None if it is absent or an older drive is in its place."""
+        if self.record is None:
+            used = [path for path, facts in self.found.items() if facts.has_identity]
+            made = [path for path, facts in self.found.items() if facts.has_database]
+            return next(iter(used or made), self.paths[0])
+        path = self.path_of(self.record.primary)
+        own = self.records.get(path) if path is not None else None
+        return path if own is None or own.generation_id == self.record.generation_id else None
+
+    @property
+    def witnesses(self) -> list[Path]:
+        """The stores whose record counts towards the quorum."""
+        records, newest = self.records, self.record
+        return [
+            path
+            for path, record in records.items()
+            if newest is not None
+            and self.found[path].store_id in newest.stores
+            and (not self.found[path].is_outdated or record.rank < newest.rank)
+        ]
+
+    @property
+    def has_quorum(self) -> bool:
+        return self.record is not None and len(self.witnesses) >= self.record.quorum
+
+    @property
+    def current_mirrors(self) -> list[MirrorDirectory]:
+        """The mirrors that the record lists, as far as their stores are present."""
+        listed = self.record.mirrors.items() if self.record is not None else ()
+        return [MirrorDirectory(path, mirror_id) for mirror_id, store in listed if (path := self.path_of(store))]
+
+    @property
+    def rivals(self) -> list[Path]:
+        """The stores that were primary in a history which the newest record does not continue."""
+        return [
+            path
+            for path, record in self.records.items()
+            if self.record is not None and self.record.conflicts_with(record, self.found[path].store_id or "")
+        ]
+
+    def record_at_present_paths(self, *, new_epoch: bool = False) -> NodeRecord:
+        """Return the newest record with the paths at which its stores are now."""
+        assert self.record is not None
+        present = {store_id: path for store_id in self.record.stores if (path := self.path_of(store_id))}
+        # A store that is absent stays listed at its old path, unless another one has taken that.
+        stores = {
+            store_id: str(present.get(store_id, path))
+            for store_id, path in self.record.stores.items()
+            if store_id in present or Path(path) not in present.values()
+        }
+        return self.record.changed(stores=stores, epoch=self.record.epoch + new_epoch)
+
+    def lost_database(self) -> str:
+        """Return a sentence that says where the embedded database should be."""
+        assert self.record is not None
+        if self.primary is None or self.primary in self.faults:
+            return f"The embedded database was on {self.absence(self.record.primary)}."
+        return f"The embedded database is missing from {Layout(self.primary).postgres}."
+
+    def absence(self, store_id: str) -> str:
+        """Describe why a store of the record cannot be used, starting with its path."""
+        assert self.record is not None
+        path = self.path_of(store_id) or Path(self.record.stores[store_id])
+        if path in self.faults:
+            reason = describe(self.faults[path])
+        elif path not in self.paths:
+            reason = "not in STORAGE_PATH"
+        elif self.found[path].store_id != store_id:
+            reason = "another store is there" if self.found[path].store_id else f"it has no readable {IDENTITY_FILE}"
+        else:
+            reason = "its files are outdated or missing"
+        return f"{path} ({reason})"
+
+
+def take_survey(
+    paths: Sequence[Path], timeout_seconds: float, *, probe: bool = False, remembered: NodeRecord | None = None
+) -> Survey:
+    """Look at the paths; with `probe`, also test that the stores take writes. Raises `StorageError`.
+
+    `remembered` is the last record of a process that has been running: it may be newer than any on the stores left.
+    """
+    outcomes = on_drives(paths, look_at, timeout_seconds)
+    found = {path: facts for path, facts in outcomes.items() if isinstance(facts, PathFacts)}
+    faults = {path: error for path, error in outcomes.items() if isinstance(error, OSError)}
+    if probe:
+        stores = [path for path, facts in found.items() if facts.store_id is not None]
+        faults |= {path: error for path, error in on_drives(stores, probe_writes, timeout_seconds).items() if error}
+        found = {path: facts for path, facts in found.items() if not isinstance(faults.get(path), DriveTimeout)}
+    owners = {path: owner for path, facts in found.items() if (owner := _owner(path, facts))}
+    # A drive that was moved here from another node has that node's record, but not its identity.
+    node_id = next((owners[path] for path in sorted(owners, key=lambda path: not found[path].has_identity)), None)
+    node_id = remembered.node_id if remembered else node_id
+    records = [remembered, *(facts.record for facts in found.values())]
+    own = [record for record in records if record is not None and record.node_id == node_id]
+    return Survey(paths, found, faults, owners, node_id, max(own, key=lambda record: record.rank, default=None))
+
+
+def _owner(path: Path, facts: PathFacts) -> str | None:
+    if facts.record is not None:
+        return facts.record.node_id
+    if not facts.has_identity:
+        return None
+    from anvil_site.node.drives.stores import stored_node_id  # noqa: PLC0415 - loads the cryptography library
+
+    return stored_node_id(Layout(path))
