@@ -65,7 +65,9 @@ class StorageLock:
             os.pwrite(pid_file, f"{os.getpid():<10}\n".encode(), 0)
 
     def release(self) -> None:
+        """Unlock all paths, also for a killed child that cannot close its descriptors while a drive hangs."""
         for descriptor in self._held.values():
+            fcntl.flock(descriptor, fcntl.LOCK_UN)
             os.close(descriptor)
         self._held.clear()
 
