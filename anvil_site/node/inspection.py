@@ -31,13 +31,13 @@ from control.services.topology import stores as stores_service
 from dataplane.contracts import StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
+from dataplane.drive_thread import start_drive_call
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.identity import NotAStore, read_identity
 from dataplane.shards.layout import SHARDS_DIRECTORY
 from dataplane.shards.store_health import HANGING_SECONDS
 from dataplane.transport.base import ShardTransport, StoreFailed
-from dataplane.transport.drive_thread import start_drive_call
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.region import RegionTransport
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cached_property
 from typing import Any
 
 from control.deployment import installed_if_any
@@ -15,10 +16,14 @@ from dataplane.shards.store_health import FaultReason
 class StoreHealth:
     """Describes any number of stores from one look at the cluster's members and at the embedded database."""
 
-    def __init__(self) -> None:
+    @cached_property
+    def _down(self) -> frozenset[str]:
+        return down_nodes()
+
+    @cached_property
+    def _database(self) -> EmbeddedDatabase | None:
         deployment = installed_if_any()
-        self._down = down_nodes()
-        self._database = deployment.database() if deployment is not None else None
+        return deployment.database() if deployment is not None else None
 
     def state(self, store: Store) -> str | None:
         """Return `ok` or the reason why the store is lost, and None for a removed store."""

@@ -19,9 +19,9 @@ from functools import partial
 from pathlib import Path
 
 from dataplane.contracts import StoreRecord
+from dataplane.drive_thread import start_drive_call
 from dataplane.shards.identity import IDENTITY_FILE, NotAStore, read_identity
 from dataplane.shards.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY
-from dataplane.transport.drive_thread import start_drive_call
 
 HANGING_SECONDS = 5.0
 """A drive that takes longer to answer a probe counts as hanging."""

@@ -21,6 +21,7 @@ from uuid import UUID
 from dataplane import tracing
 from dataplane.clock import SYSTEM_CLOCK, Clock
 from dataplane.contracts import StoreCondition, StoreRecord, StoreState
+from dataplane.drive_thread import start_drive_call
 from dataplane.transport.base import (
     Buffer,
     Extent,
@@ -35,7 +36,6 @@ from dataplane.transport.base import (
     StoreSpace,
     WriteGroup,
 )
-from dataplane.transport.drive_thread import start_drive_call
 from dataplane.transport.lanes import Lane
 from dataplane.transport.probes import Look, StoreProbes
 

@@ -23,7 +23,7 @@ from anvil_site.databases.mirrors.primary import Primary, Progress, SlotProgress
 from anvil_site.databases.mirrors.programs import Program, ProgramFailed
 from anvil_site.databases.mirrors.status import MirrorState, MirrorStatus
 from anvil_site.drive_calls import DriveTimeout, describe, on_drive
-from dataplane.transport.drive_thread import start_drive_call
+from dataplane.drive_thread import start_drive_call
 
 MIN_WAL_BYTES = 128 << 20
 """A new base backup is taken when the WAL since the last one exceeds both this and the size of that backup."""

@@ -26,8 +26,8 @@ from anvil_site.databases.mirrors.status import DatabaseStatus
 from anvil_site.databases.written_log import WrittenLog
 from anvil_site.drive_calls import describe, on_drive
 from anvil_site.layout import Layout
+from dataplane.drive_thread import start_drive_call
 from dataplane.failpoints import hit
-from dataplane.transport.drive_thread import start_drive_call
 
 logger = logging.getLogger(__name__)
 
