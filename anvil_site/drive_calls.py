@@ -24,7 +24,8 @@ START_TIMEOUT_SECONDS = 30.0
 """At a start, drives may have to spin up first."""
 _PROBE_FILE = ".write-probe"
 
-_abandoned: dict[Path, Future[Any]] = {}
+_abandoned: dict[Future[Any], Path] = {}
+"""The calls that have missed their deadline and still run."""
 
 
 class DriveTimeout(OSError):
@@ -39,8 +40,7 @@ class DriveCall(Generic[T]):
 
     def __init__(self, path: Path, function: Callable[[Path], T]) -> None:
         self._path = path
-        earlier = _abandoned.get(path)
-        is_free = earlier is None or earlier.done()
+        is_free = path not in _abandoned.copy().values()
         self._future = start_drive_call("drive-call", lambda: function(path)) if is_free else None
 
     def is_done(self, timeout_seconds: float) -> bool:
@@ -52,7 +52,8 @@ class DriveCall(Generic[T]):
         if self._future is None:
             return DriveTimeout()
         if not self.is_done(timeout_seconds):
-            _abandoned[self._path] = self._future
+            _abandoned[self._future] = self._path
+            self._future.add_done_callback(lambda future: _abandoned.pop(future, None))
             return DriveTimeout()
         try:
             return self._future.result()

@@ -276,7 +276,8 @@ class EmbeddedPostgres:
 
     def _refuse_other_major_version(self) -> None:
         found = (self._data_dir / "PG_VERSION").read_text(errors="replace").strip()
-        if not found.isdigit():
+        copies = {path.read_text(errors="replace").strip() for path in self._data_dir.glob("base/*/PG_VERSION")}
+        if found != str(MAJOR_VERSION) and str(MAJOR_VERSION) in copies:
             raise self._failure(f"cannot use {self._data_dir}: its file PG_VERSION is damaged.")
         if found != str(MAJOR_VERSION):
             raise EmbeddedPostgresError(

@@ -16,6 +16,7 @@ import socket
 import sys
 import tempfile
 import time
+from collections.abc import Sequence
 from pathlib import Path
 from types import FrameType
 
@@ -55,6 +56,7 @@ from anvil_site.node.state.record import NodeRecord
 from anvil_site.snapshots.start_check import refuse_lost_databases
 from control.services.origin import Origin
 from dataplane import failpoints
+from dataplane.contracts import StoreRecord
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import choose_profile
 from dataplane.errors import DomainError
@@ -76,6 +78,8 @@ _SOCKET_DIR_LIMIT_BYTES = 84
 
 _WNOTHREAD = 0x20000000
 """Linux's flag to wait for no children of other threads: those of the mirrors need their exit statuses."""
+_NOTICE_FAILURE_SECONDS = 8.0
+"""How long the watch over the stores may take to notice that the primary one is gone."""
 _ABANDON_SECONDS = 2.0
 """Given to children to end by themselves after a storage failure, and again after they were killed."""
 
@@ -154,8 +158,8 @@ class Supervisor:
             self._starting, self._failure = True, None
             try:
                 node = self._prepare(failure, record)
-            except (DatabaseError, psycopg.Error) as error:
-                self._fail_if_damaged(error, failure)
+            except (DatabaseError, psycopg.Error, OSError) as error:
+                self._fail_if_storage_failed(error, failure)
             else:
                 self._starting = False
                 self._supervise(node)
@@ -164,14 +168,22 @@ class Supervisor:
             logger.error("Recovering from a storage failure", extra={"reason": failure.reason})
             record = self._abandon()
 
-    def _fail_if_damaged(self, error: Exception, earlier: Failure | None) -> None:
-        """Treat a start that met damaged database files as a storage failure, once. Raise any other error again."""
+    def _fail_if_storage_failed(self, error: Exception, earlier: Failure | None) -> None:
+        """Treat the error as a storage failure if the primary store has failed or the database is damaged.
+
+        Raise any other error again, and damage that a recovery has not repaired.
+        """
         database = self._storage.database if self._storage is not None else None
-        if database is None or database.mirrors is None or not reports_damage(str(error)):
+        if database is None or database.mirrors is None or not database.mirrors.current():
             raise error
-        if (earlier is not None and earlier.is_damage) or not database.mirrors.current():
+        if reports_damage(str(error)) and not (earlier is not None and earlier.is_damage):
+            message = " ".join(str(error).split())
+            self._failure = Failure(f"The embedded database is damaged: {message}.", is_damage=True)
+        deadline = time.monotonic() + _NOTICE_FAILURE_SECONDS
+        while self._failure is None and time.monotonic() < deadline:
+            self._wait(deadline - time.monotonic())
+        if self._failure is None:
             raise error
-        self._failure = Failure(f"The embedded database is damaged: {' '.join(str(error).split())}.", is_damage=True)
 
     # -- start
 
@@ -216,6 +228,8 @@ class Supervisor:
             cell=self._options.cell or "",
             cluster_addresses=cluster_addresses,
         )
+        if self._accept_loss and failure is None and storage.database is not None:
+            _hold_unknown_shards(storage.database, records)
         node = RunningNode(
             pid=os.getpid(),
             node_id=identity.node_id,
@@ -502,6 +516,14 @@ class Supervisor:
                 self._selector.unregister(key.fd)
                 key.data.read_ready()
         return signals
+
+
+def _hold_unknown_shards(database: MirroredServer, stores: Sequence[StoreRecord]) -> None:
+    """Keep the shards that the accepted database does not know: a newer one may still turn up."""
+    from anvil_site.snapshots.recovery.loading import hold_unknown_shards  # noqa: PLC0415 - needed in this case only
+
+    with psycopg.connect(database.server.url(REGIONAL_DATABASE)) as connection:
+        hold_unknown_shards(connection, [store.number for store in stores])
 
 
 def _remove_descriptions(root: Path) -> None:

@@ -110,7 +110,7 @@ def test_a_mirror_that_may_lack_writes_is_used_only_when_the_loss_is_accepted(tm
         node.stop()
         unplug(mirror)
         node.start(EMBEDDED_DATABASE_MIRRORS="off")
-        put(node, "not mirrored")
+        node.app.s3().put_object(Bucket=BUCKET, Key="not mirrored", Body=bytes(100_000))
         wait_until(lambda: "the database has 0 mirrors" in node.life.log.read_text(), "the banner is true")
         node.stop()
         destroy(node.primary)
@@ -118,8 +118,11 @@ def test_a_mirror_that_may_lack_writes_is_used_only_when_the_loss_is_accepted(tm
         refusal = node.refusal()
         assert f"The mirror on {mirror} stopped receiving changes" in refusal
         assert ACCEPT in refusal
-        node.start(ACCEPT)
+        node.start(ACCEPT, ORPHAN_GRACE_SECONDS="0")
         assert keys(node) == {"mirrored"}
+        assert list(mirror.glob("set-aside/*/*/base-*.tar")), "no mirror is deleted after an accepted loss"
+        node.command("repair", "run", "--wait", check=False)
+        assert list(tmp_path.glob("d*/shards/*/*/*-*.?")), "nor a shard of what was lost"
 
 
 def test_two_histories_are_refused_until_the_operator_chooses(tmp_path: Path) -> None:
@@ -173,6 +176,7 @@ def test_secrets_are_restored_and_no_other_store_reveals_them(tmp_path: Path) ->
         key_file.write_text(os.urandom(32).hex())
         assert "differs from its copy" in node.refusal()
         key_file.unlink()
+        (node.primary / "node" / "stores.json").write_text("{ damaged")
         node.start()
         assert key_file.read_bytes() == key
         node.stop()

@@ -136,7 +136,7 @@ def test_a_scrub_replaces_a_damaged_mirror(part: str, tmp_path: Path) -> None:
         assert has_mark(node)
 
 
-@pytest.mark.parametrize("damage", ["table", "WAL", "control file", "older copy"])
+@pytest.mark.parametrize("damage", ["table", "WAL", "checkpointed WAL", "control file", "older copy"])
 def test_a_damaged_primary_is_rebuilt_from_a_mirror(damage: str, tmp_path: Path) -> None:
     with drive_node(tmp_path, 2) as node:
         node.start()
@@ -153,6 +153,8 @@ def test_a_damaged_primary_is_rebuilt_from_a_mirror(damage: str, tmp_path: Path)
             node.stop()
         if damage == "table":
             flip_mark(data / "base")
+        elif damage == "checkpointed WAL":  # the server does not need it, but would send it to the mirror again
+            flip_mark(data / "pg_wal")
         elif damage == "control file":
             flip_byte(data / "global" / "pg_control", 100)
         elif damage == "older copy":

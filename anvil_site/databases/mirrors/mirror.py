@@ -69,6 +69,8 @@ class Mirror:
         self._job: Future[object] | None = None
         self._job_retry = _Retry()
         self._barrier: int | None = None
+        self._unchecked_from: int | None = None
+        """Where the WAL begins that a restarted receiver has written over or read from the server's drive."""
         self._pruned_for: BaseBackup | None = None
 
     @property
@@ -93,7 +95,8 @@ class Mirror:
     def is_settled(self) -> bool:
         """Whether nothing will change until the server writes WAL again."""
         is_receiving = self._receiver is not None and self._receiver.is_running()
-        return self.is_current and is_receiving and self._job is None and self._slot.flushed == self._target
+        is_quiet = self._job is None and self._unchecked_from is None and not self._stalled_seconds
+        return self.is_current and is_receiving and is_quiet and self._slot.flushed == self._target
 
     @property
     def may_be_awaited(self) -> bool:
@@ -117,7 +120,10 @@ class Mirror:
         self._collect_job(progress)
         self._look_at_files()
         if (slot := progress.slots.get(self.files.id)) is None:
-            self._primary.create_slot(self.files.id)
+            try:
+                self._primary.create_slot(self.files.id)
+            except psycopg.Error as error:  # the mirror stalls, and commits must not keep waiting for it
+                self.fault = " ".join(str(error).split())
         else:
             self._slot = slot
         self._measure(progress, elapsed_seconds)
@@ -138,6 +144,9 @@ class Mirror:
                 self._start_job(lambda: self._prune(base))
         elif base is None or self._received - base.start > max(MIN_WAL_BYTES, self._found.base_bytes):
             self._start_job(lambda: self._primary.back_up(self.files))
+        elif self._unchecked_from is not None and not self._stalled_seconds:
+            start, received, self._unchecked_from = max(base.start, self._unchecked_from), self._received, None
+            self._start_job(lambda: _check_wal(self.files, start, received))
         elif self.is_current and time.time() - self._found.checked_at >= scrub_interval_seconds:
             received = self._received
             self._start_job(lambda: _scrub(self.files, base, received))
@@ -204,7 +213,8 @@ class Mirror:
                 raise MirrorLost("its base backup is gone")
 
     def _measure(self, progress: Progress, elapsed_seconds: float) -> None:
-        flushed = self._slot.flushed
+        # The server must confirm that commits wait for a current mirror.
+        flushed = self._slot.flushed if self._slot.is_synchronous or not self.is_current else None
         if flushed is not None and (flushed > self._received or flushed >= (self._target or progress.flushed)):
             self._received, self._target, self._stalled_seconds = flushed, progress.flushed, 0.0
             self._receiver_retry = _Retry()
@@ -226,6 +236,10 @@ class Mirror:
 
     def _prepare_receiver(self, _: Path) -> Account | None:
         self.files.prepare_for_receiver()
+        if numbers := wal.segments_in(self.files.wal):
+            # One segment earlier, for the record that reaches into the last one.
+            start = (max(numbers) - 1) * wal.SEGMENT_BYTES
+            self._unchecked_from = min(start, self._unchecked_from or start)
         return account_of(self.files.path)
 
 
@@ -262,13 +276,15 @@ def _scrub(files: MirrorDirectory, base: BaseBackup, received: int) -> None:
         if error.errno != errno.EIO:
             raise
         raise MirrorDamaged(f"its base backup cannot be read: {describe(error)}") from error
-    # A second attempt, because the receiver may complete and rename a segment during the first.
-    if not any(_is_intact(files, base, received) for _ in range(2)):
-        raise MirrorDamaged("its WAL is damaged or incomplete")
+    _check_wal(files, base.start, received)
     files.checked_marker.touch()
 
 
-def _is_intact(files: MirrorDirectory, base: BaseBackup, received: int) -> bool:
-    segments = wal.segments_in(files.wal)
-    end = wal.valid_end(segments, base.start)
-    return end >= received or (end > 0 and wal.is_clean_end(segments, end) and received % wal.PAGE_BYTES == 0)
+def _check_wal(files: MirrorDirectory, start: int, received: int) -> None:
+    """Verify the WAL from `start` up to `received`, which may be the end of a page inside a record."""
+    for _ in range(2):  # the receiver may complete and rename a segment during the first attempt
+        segments = wal.segments_in(files.wal)
+        end = wal.valid_end(segments, start)
+        if end >= received or (end and received % wal.PAGE_BYTES == 0 and wal.is_clean_end(segments, end)):
+            return
+    raise MirrorDamaged("its WAL is damaged or incomplete")

@@ -6,6 +6,7 @@ all of them, a mirror is recorded only after commits wait for it, and it is take
 
 from __future__ import annotations
 
+import errno
 import logging
 import threading
 import time
@@ -67,6 +68,8 @@ class Upkeep:
     placement: Placement
     retained_wal_bytes: int
     scrub_interval_seconds: float
+    on_failure: Callable[[str], None]
+    """Called with a sentence when the database cannot go on in its store."""
     on_damage: Callable[[str], None] | None
     """Called when the database is damaged and a mirror could replace it. None where that has been tried."""
 
@@ -93,6 +96,8 @@ class MirrorSet:
         self._asked_at = float("-inf")
         self._is_configured = False
         self._is_tidy = False
+        self._is_recorded = True
+        """False while the stores may have another list of mirrors than `current()`."""
         self._faults: dict[Path, _Fault] = {}
         self._deletions: dict[MirrorDirectory, Future[None]] = {}
         self._needed_bytes = 0
@@ -134,6 +139,7 @@ class MirrorSet:
                 self._check.note_error(error)
             except OSError as error:
                 logger.warning("Cannot update the database's mirrors", extra={"reason": describe(error)})
+                self._note_full_drive(error)
             except Exception:  # commits would wait for ever if this thread ended
                 logger.exception("Supervision of the database's mirrors failed")
             self._report()
@@ -142,6 +148,12 @@ class MirrorSet:
         for mirror in self._mirrors:
             mirror.close()
         self._primary.close()
+
+    def _note_full_drive(self, error: OSError) -> None:
+        """Report a primary store that is too full to stop the waiting for a mirror, even without its ballast."""
+        is_blocked = any(mirror.is_awaited and mirror.is_stalled for mirror in self._mirrors)
+        if error.errno in (errno.ENOSPC, errno.EDQUOT) and is_blocked and (upkeep := self._upkeep) is not None:
+            upkeep.on_failure(f"The primary store {self._layout.root} is full.")
 
     def _tick(self, elapsed_seconds: float) -> None:
         """`elapsed_seconds` is the pause before this call: time in which the whole process stood still is no stall."""
@@ -158,6 +170,8 @@ class MirrorSet:
             except PrimaryDamaged as error:
                 self._check.damage = str(error)
         self._release([mirror for mirror in self._mirrors if mirror.is_awaited and mirror.is_stalled])
+        if not self._is_recorded:
+            self._record(self.current())
         if upkeep is not None:
             self._keep_up(upkeep, progress)
 
@@ -166,7 +180,7 @@ class MirrorSet:
             self._primary.close()
             self._delete_unused()
             return True
-        is_settled = self._is_tidy and all(mirror.is_settled for mirror in self._mirrors)
+        is_settled = self._is_tidy and self._is_recorded and all(mirror.is_settled for mirror in self._mirrors)
         return self._log.is_untouched() and is_settled and time.monotonic() - self._asked_at < _IDLE_SECONDS
 
     def _keep_up(self, upkeep: Upkeep, progress: Progress) -> None:
@@ -196,17 +210,22 @@ class MirrorSet:
             mirror.begin_awaiting(is_first=not self.current())
         elif not mirror.is_current and mirror.has_every_commit:
             hit("mirror.caught_up")
-            mirror.is_current = True  # also if only some stores take the record: `_release` must undo it then
-            self._stores.record_mirrors(self.current())
+            mirror.is_current = True
+            self._record(self.current())
             self._faults.pop(mirror.files.store, None)
             logger.info("Database mirror is current", extra={"path": str(mirror.files.store)})
+
+    def _record(self, mirrors: Sequence[MirrorDirectory]) -> None:
+        self._is_recorded = False
+        self._stores.record_mirrors(mirrors)
+        self._is_recorded = True
 
     def _release(self, mirrors: Sequence[Mirror]) -> None:
         """Stop waiting for these mirrors, after the record says that they are not current."""
         if not any(mirror.is_awaited for mirror in mirrors):
             return
         others = [mirror for mirror in self._mirrors if mirror not in mirrors]
-        self._stores.record_mirrors([mirror.files for mirror in others if mirror.is_current])
+        self._record([mirror.files for mirror in others if mirror.is_current])
         for mirror in mirrors:
             mirror.is_current = False
         hit("mirror.unrecorded")
@@ -301,7 +320,8 @@ class MirrorSet:
             for mirror in tuple(self._mirrors)
             if mirror.is_current and mirror.needs_replacement
         )
-        problems = tuple(filter(None, (self._damage_problem(), self._shortage_problem(), *failing)))
+        unrecorded = "" if self._is_recorded else "The list of the database's mirrors cannot be written to the stores."
+        problems = tuple(filter(None, (self._damage_problem(), self._shortage_problem(), unrecorded, *failing)))
         return DatabaseStatus(str(self._layout.root), self._wanted, mirrors, problems, tuple(self._stores.notices()))
 
     def _damage_problem(self) -> str:

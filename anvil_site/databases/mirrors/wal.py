@@ -126,6 +126,14 @@ def is_clean_end(segments: Mapping[int, Path], end: int) -> bool:
     return content.find(struct.pack("=Q", record), record - origin + _PAGE_HEADER_BYTES) < 0
 
 
+def last_segment_differs(ours: Mapping[int, Path], theirs: Mapping[int, Path], end: int) -> bool:
+    """Return whether both have the segment that holds `end`, with different bytes before that position."""
+    number, length = divmod(end, SEGMENT_BYTES)
+    if number not in ours or number not in theirs:
+        return False
+    return ours[number].read_bytes()[:length] != theirs[number].read_bytes()[:length]
+
+
 def _header_bytes(position: int) -> int:
     """Return the size of the page header that starts at `position`, or 0 inside a page."""
     if position % SEGMENT_BYTES == 0:

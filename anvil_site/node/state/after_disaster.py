@@ -31,9 +31,13 @@ def give_up_lost_database(options: Options) -> Layout:
         return Layout(primary or next((path for path in survey.found if path not in survey.faults), survey.paths[0]))
     record = survey.record_at_present_paths()
     is_lost = options.embedded_database and (primary is None or not survey.found[primary].has_database)
+    if options.embedded_database:
+        refusals.refuse_rivals(survey)
+    if options.embedded_database and not is_lost:
+        refusals.refuse_possibly_outdated(survey)
     if is_lost:
         _refuse_if_mirrored(survey)
-        record = record.changed(mirrors={}, database="")
+        record = record.changed(mirrors={}, database="", epoch=record.epoch + 1)
     if primary is None:
         try:
             record = Recovery(survey, record, Placement(survey.paths, "off"), accept_loss=False).move_node_files()

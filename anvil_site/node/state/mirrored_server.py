@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Mapping, Sequence
 
 from anvil_site.databases.ballast import keep_ballast
 from anvil_site.databases.mirrors import wal
-from anvil_site.databases.mirrors.directory import MirrorDirectory
+from anvil_site.databases.mirrors.directory import MirrorDamaged, MirrorDirectory
 from anvil_site.databases.mirrors.mirror_set import MirrorSet, Stores, Upkeep
 from anvil_site.databases.mirrors.primary import Primary, server_settings, write_configuration
+from anvil_site.databases.mirrors.restore import restore_points
 from anvil_site.databases.postgres import EmbeddedPostgres, ServerFailed
 from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe, on_drive, on_drives
 from anvil_site.layout import Layout
@@ -92,9 +94,17 @@ class MirroredServer:
         if control is None or control.system_identifier != self.system_identifier:
             raise ServerFailed(f"The control file in {self._layout.postgres} is damaged or that of another database.")
         by_store = {mirror.store: mirror for mirror in current}
-        ends = on_drives(by_store, lambda store: by_store[store].received_end(), START_TIMEOUT_SECONDS).values()
-        received = max((end for end in ends if isinstance(end, int)), default=0)
-        end = wal.valid_end(wal.segments_in(self._layout.postgres / "data" / "pg_wal"), control.redo_position)
+        found = on_drives(by_store, lambda store: by_store[store].received_end(), START_TIMEOUT_SECONDS)
+        ends = {by_store[store]: end for store, end in found.items() if isinstance(end, int) and end}
+        received = max(ends.values(), default=0)
+        segments = wal.segments_in(self._layout.postgres / "data" / "pg_wal")
+        end = wal.valid_end(segments, control.redo_position)
+        for mirror, mirror_end in ends.items():
+            # A receiver resumes at the start of its last segment, so the server's damage there would overwrite it.
+            with contextlib.suppress(MirrorDamaged, OSError):
+                differs = wal.last_segment_differs(wal.segments_in(mirror.wal), segments, mirror_end)
+                if differs and any(point.is_complete for point in restore_points(mirror)):
+                    raise ServerFailed(f"The WAL in {self._layout.postgres} differs from that of its intact mirror.")
         if end < received:
             raise ServerFailed(
                 f"The database in {self._layout.postgres} is damaged or an older copy: its WAL ends at "

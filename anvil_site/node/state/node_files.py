@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import logging
 import shutil
 import time
@@ -104,8 +105,11 @@ def _changing(layout: Layout) -> tuple[Path, ...]:
 def _read(layout: Layout, paths: Iterable[Path]) -> dict[str, bytes]:
     files = {}
     for path in paths:
-        with contextlib.suppress(FileNotFoundError):
-            files[_name(layout, path)] = path.read_bytes()
+        with contextlib.suppress(FileNotFoundError, ValueError):  # a damaged file counts as a lost one
+            content = path.read_bytes()
+            if path.suffix == ".json":
+                json.loads(content)
+            files[_name(layout, path)] = content
     return files
 
 

@@ -228,5 +228,6 @@ class NodeStorage:
             self._placement,
             retained_wal_bytes=kept_bytes(self.layout.root) // 4,
             scrub_interval_seconds=min(self._options.scrub_interval_seconds, _MAX_SCRUB_INTERVAL_SECONDS),
+            on_failure=lambda reason: self._on_failure(Failure(reason)),
             on_damage=on_damage if self._may_rebuild else None,
         )

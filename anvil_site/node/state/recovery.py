@@ -1,6 +1,6 @@
 """Makes another store primary, and rebuilds the embedded database there from the best mirror.
 
-Until the new record is written nothing that exists is changed, and afterwards the mirror that was used stays current.
+Nothing that exists is changed until the rebuilt database has been replayed, and the mirror that was used stays current.
 A recovery that is interrupted at any point is therefore simply done again.
 """
 
@@ -125,8 +125,11 @@ class Recovery:
             if facts.store_id in self.record.stores and path not in survey.faults and facts.free_bytes >= size_bytes
         }
         mirrors = [mirror.store for mirror in survey.current_mirrors]
-        ranked = sorted(devices, key=lambda path: (path != survey.primary, path == source, path in mirrors))
-        used = [survey.found[source].device] if source is not None and survey.primary not in devices else []
+        # The database stays on its drive, unless that has damaged it before.
+        staying = survey.primary if survey.primary in devices else None
+        suspect = staying if staying is not None and any(Layout(staying).set_aside.glob("*/postgres")) else None
+        ranked = sorted(devices, key=lambda path: (path == suspect, path != staying, path == source, path in mirrors))
+        used = [survey.found[source].device] if source is not None and staying is None else []
         return self.placement.choose(len(devices), devices, ranked, used)
 
     def _restore(self, point: RestorePoint, settings: Mapping[str, str], findings: list[str]) -> Path | None:
@@ -149,11 +152,16 @@ class Recovery:
     def _install(self, point: RestorePoint, target: Path, files: Files) -> NodeRecord:
         hit("recovery.replayed")
         source, layout = point.mirror, Layout(target)
-        # Other mirrors may hold WAL or pages from behind the restored position, so only the source can continue.
-        is_whole = source.id in self.record.mirrors and point.is_complete and point.base == source.base_backups()[0]
-        record = self._commit(target, files, {source.id: self.record.mirrors[source.id]} if is_whole else {})
+        # Other mirrors and later base backups may hold changes from behind the restored position.
+        continues = source.id in self.record.mirrors and point.is_complete
+        for later in source.base_backups() if continues else ():
+            if later.start > point.base.start:
+                later.path.unlink()
+                sync_directory(source.path)
+        if target == self.survey.primary:
+            set_aside(target, [layout.postgres])
+        record = self._commit(target, files, {source.id: self.record.mirrors[source.id]} if continues else {})
         hit("recovery.recorded")
-        set_aside(target, [layout.postgres])
         layout.restoring.rename(layout.postgres)
         sync_directory(target)
         extra = {"path": str(target), "generation": record.generation, "position": wal.format_position(point.end)}

@@ -5,13 +5,16 @@ from __future__ import annotations
 import errno
 import shutil
 import threading
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from anvil_site.databases.mirrors.directory import MIRROR_DIRECTORY, MirrorDirectory
+from anvil_site.databases.ballast import free_ballast_if_needed
+from anvil_site.databases.mirrors.directory import MirrorDirectory
 from anvil_site.databases.mirrors.mirror_set import StoreRoom
-from anvil_site.drive_calls import on_drive, on_drives, probe_writes
+from anvil_site.databases.mirrors.placement import tolerated_losses
+from anvil_site.drive_calls import DriveTimeout, on_drive, on_drives, probe_writes
 from anvil_site.layout import Layout
 from anvil_site.node.state.node_files import retire_primary, set_aside
 from anvil_site.node.state.record import RECOVERY_DIRECTORY, NodeRecord, write_record
@@ -23,6 +26,7 @@ from dataplane.shards.identity import IDENTITY_FILE
 
 _TIMEOUT_SECONDS = 3.0
 """Commits wait this long when a mirror must be taken out of the record and a drive has just begun to hang."""
+_SLOW_STORE_SECONDS = 30.0
 
 
 class RivalStore(OSError):
@@ -49,6 +53,7 @@ class Replicas:
         """The stores that the last synchronization did not reach."""
         self._is_command = is_command
         self._replicas: Mapping[Path, _Replica] = {}
+        self._slow_since: Mapping[Path, float] = {}
         self._split: Split | None = None
         self._found_empty = set(paths)
         """The stores that lacked the record's directory at the last look."""
@@ -84,6 +89,7 @@ class Replicas:
             if not self._is_closed:
                 self.record = self.record.changed(mirrors={mirror.id: ids[mirror.store] for mirror in mirrors})
             self._synchronize(_TIMEOUT_SECONDS)
+            self._require_enough_copies()
 
     def usable(self) -> Mapping[Path, StoreRoom]:
         return {path: replica.room for path, replica in self._replicas.items()}
@@ -102,9 +108,19 @@ class Replicas:
             self._is_closed = True
             return self.record
 
+    def _require_enough_copies(self) -> None:
+        """Raise OSError if a recovery could miss the record because stores are slow. Absent ones are not waited for."""
+        count = len(self.record.stores)
+        needed = min(count - self.record.quorum + 1, count - tolerated_losses(count))
+        if len(self._replicas) < needed:
+            for path, since in self._slow_since.items():
+                if time.monotonic() - since < _SLOW_STORE_SECONDS:
+                    raise self.faults[path]
+
     def _require_working_database(self, path: Path) -> None:
         self._look_at_store(path, self.record.primary)
         Layout(path).control_file.stat()
+        free_ballast_if_needed(Layout(path).postgres)
         probe_writes(path)
 
     @staticmethod
@@ -128,6 +144,8 @@ class Replicas:
         outcomes |= on_drives([primary], update, timeout_seconds)
         self._replicas = {path: found for path, found in outcomes.items() if isinstance(found, _Replica)}
         self.faults = {path: error for path, error in outcomes.items() if isinstance(error, OSError)}
+        slow = (path for path, error in self.faults.items() if isinstance(error, DriveTimeout))
+        self._slow_since = {path: self._slow_since.get(path, time.monotonic()) for path in slow}
         if primary in self.faults:
             raise self.faults[primary]
 
@@ -172,5 +190,6 @@ def _retire(path: Path, facts: PathFacts, record: NodeRecord, *, is_primary: boo
             retire_primary(path)
         if Layout(path).restoring.exists():
             shutil.rmtree(Layout(path).restoring)
-    if facts.record is not None and facts.record.epoch < record.epoch and not record.descends_from(facts.record):
-        set_aside(path, [path / MIRROR_DIRECTORY])
+    if facts.record is not None and facts.record.epoch < record.epoch:
+        # The operator has accepted a loss since, and such a mirror may be the only copy of what was lost.
+        set_aside(path, [mirror.path for mirror in MirrorDirectory.all_in(path) if mirror.id not in record.mirrors])
