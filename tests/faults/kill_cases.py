@@ -91,9 +91,9 @@ ENGINE_CASES = (
 )
 
 START_POINTS = (
+    "node.cluster_initialised",
     "node.file_written",
     "node.file_renamed",
-    "node.cluster_initialised",
     "node.databases_made",
     "node.credentials_written",
 )

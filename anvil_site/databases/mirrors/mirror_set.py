@@ -19,7 +19,7 @@ from typing import Protocol
 import psycopg
 
 from anvil_site.databases.mirrors.directory import MirrorDirectory
-from anvil_site.databases.mirrors.mirror import Mirror, MirrorLost
+from anvil_site.databases.mirrors.mirror import MIN_WAL_BYTES, Mirror, MirrorLost
 from anvil_site.databases.mirrors.placement import Placement
 from anvil_site.databases.mirrors.primary import Primary, PrimaryDamaged, Progress
 from anvil_site.databases.mirrors.primary_check import PrimaryCheck
@@ -36,6 +36,7 @@ _BUSY_TICK_SECONDS = 0.1
 _TICK_SECONDS = 1.0
 _IDLE_SECONDS = 4.0
 """How often the server is asked while it writes nothing."""
+_SIZE_SECONDS = 30.0
 _SLACK_BYTES = 64 << 20
 _MAX_COOLDOWN_SECONDS = 600.0
 
@@ -101,6 +102,7 @@ class MirrorSet:
         self._faults: dict[Path, _Fault] = {}
         self._deletions: dict[MirrorDirectory, Future[None]] = {}
         self._needed_bytes = 0
+        self._size = 0, float("-inf")
         self._published: DatabaseStatus | None = None
         self._stopping = threading.Event()
         self._complete = threading.Event()
@@ -260,18 +262,30 @@ class MirrorSet:
         used = [usable[self._layout.root].device] if self._layout.root in usable else []
         chosen = placement.choose(self._wanted, devices, occupied, used)
         if not set(chosen) <= set(occupied):
-            self._needed_bytes = self._primary.size_bytes() + _SLACK_BYTES
-            roomy = {
-                path: device
-                for path, device in devices.items()
-                if path in occupied or usable[path].free_bytes >= self._needed_bytes
-            }
-            chosen = placement.choose(self._wanted, roomy, occupied, used)
+            # A store with room for the next base backup is better, but a tight one is better than no mirror.
+            size_bytes = self._database_bytes()
+            for needed_bytes in (2 * size_bytes + MIN_WAL_BYTES + _SLACK_BYTES, size_bytes + _SLACK_BYTES):
+                roomy = {
+                    path: device
+                    for path, device in devices.items()
+                    if path in occupied or usable[path].free_bytes >= needed_bytes
+                }
+                chosen, self._needed_bytes = placement.choose(self._wanted, roomy, occupied, used), needed_bytes
+                if len(chosen) == self._wanted:
+                    break
         for store in (path for path in chosen if path not in occupied):
             self._build(store)
         if sum(files.store in chosen for files in self.current()) >= self._wanted:
             for mirror in [mirror for mirror in self._mirrors if mirror.files.store not in chosen]:
                 self._discard(mirror, mirror.reason if mirror.needs_replacement else "")
+
+    def _database_bytes(self) -> int:
+        """Return the size of the database. Measuring it looks at every file, so the result is used for a while."""
+        size_bytes, measured_at = self._size
+        if time.monotonic() - measured_at >= _SIZE_SECONDS:
+            size_bytes = self._primary.size_bytes()
+            self._size = size_bytes, time.monotonic()
+        return size_bytes
 
     def _is_free(self, store: Path) -> bool:
         """Return whether a new mirror may be built on the store now."""

@@ -82,7 +82,9 @@ class Node:
 
     @property
     def description(self) -> dict[str, Any]:
-        document: dict[str, Any] = json.loads((self.storage / "run" / "node.json").read_bytes())
+        """The node's `run/node.json`, which is in another store after the first one was lost."""
+        files = [Path(path) / "run" / "node.json" for path in (self.storage, *self.environ["STORAGE_PATH"].split(","))]
+        document: dict[str, Any] = json.loads(next(filter(Path.exists, files), files[0]).read_bytes())
         return document
 
     @property
