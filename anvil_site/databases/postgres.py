@@ -48,6 +48,8 @@ _LOCK_SECONDS = 20.0
 """An earlier server's shutdown checkpoint, or a command that runs the server for a moment."""
 _LOG_LIMIT_BYTES = 4 << 20
 _LOG_TAIL_BYTES = 8192
+_UNFIT_SETTINGS = re.compile(r"shared memory|semaphores|out of memory|huge pages|for parameter|must be at least twice")
+"""Failures at the start that no other copy of the database would cure."""
 
 SERVER_SETTINGS: Mapping[str, str] = {
     "listen_addresses": "",
@@ -342,7 +344,11 @@ class EmbeddedPostgres:
             if log.stat().st_size != logged_bytes:
                 deadline, logged_bytes = time.monotonic() + patience_seconds, log.stat().st_size
             if self._process.poll() is not None:
-                raise self._failure(f"exited with status {self._process.returncode}: {self._log_tail()}")
+                text = f"exited with status {self._process.returncode}: {self._log_tail()}"
+                if _UNFIT_SETTINGS.search(text):
+                    advice = "Check EMBEDDED_DATABASE_SETTINGS and the machine's free memory."
+                    raise EmbeddedPostgresError(f"The embedded PostgreSQL {text} {advice}")
+                raise self._failure(text)
             try:
                 lines = pid_file.read_text().splitlines()
             except FileNotFoundError:

@@ -3,31 +3,46 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
+from pathlib import Path
 
 from django.core.management.base import CommandError
 
 from anvil_site.configuration.option_rows import BadOptions
 from anvil_site.configuration.option_sources import load_options
+from anvil_site.layout import Layout, StorageError
+from anvil_site.node.drives.storage_lock import is_claimed
 from anvil_site.node.processes.running_node import RunningNode, read_running_node
-from anvil_site.node.state.primary_store import find_layout
+from anvil_site.node.state.primary_store import find_layout, survey_for_command
 from control.management.output import FAILED, USAGE
 
 
 def node_here() -> RunningNode:
     """Raises `CommandError` where none runs."""
     try:
-        layout = find_layout(load_options(os.environ).storage_paths)
+        paths = load_options(os.environ).storage_paths
+        layout = find_layout(paths)
     except BadOptions as error:
         raise CommandError(str(error), returncode=USAGE) from error
+    except StorageError as error:
+        raise CommandError(str(error), returncode=FAILED) from error
     try:
         return read_running_node(layout)
-    except FileNotFoundError:
-        raise CommandError(
-            f"No node runs on {layout.root}. Start it, or set STORAGE_PATH or ENV_FILE to that of your node.",
-            returncode=FAILED,
-        ) from None
     except (OSError, ValueError) as error:
-        raise CommandError(f"No node runs on {layout.root}: {error}", returncode=FAILED) from error
+        raise CommandError(_why_not_served(paths, layout, error), returncode=FAILED) from error
+
+
+def _why_not_served(paths: Sequence[Path], layout: Layout, error: Exception) -> str:
+    """Say whether the node is stopped or not up yet, and name its lost stores, which no database can tell now."""
+    survey = survey_for_command(paths)
+    recorded = survey.record.stores if survey.record is not None else ()
+    lost = [survey.absence(store_id) for store_id in recorded if survey.path_of(store_id) is None]
+    stores = f" These stores are lost: {', '.join(lost)}." if lost else ""
+    if is_claimed(survey.paths):
+        return f"The node is starting, or recovering from the loss of a drive; try again in a moment.{stores}"
+    if isinstance(error, FileNotFoundError):
+        return f"No node runs on {layout.root}. Start it, or set STORAGE_PATH or ENV_FILE to that of your node.{stores}"
+    return f"No node runs on {layout.root}: {error}.{stores}"
 
 
 def local_url() -> str:

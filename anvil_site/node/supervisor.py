@@ -16,7 +16,6 @@ import socket
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
 from pathlib import Path
 from types import FrameType
 
@@ -56,7 +55,6 @@ from anvil_site.node.state.record import NodeRecord
 from anvil_site.snapshots.start_check import refuse_lost_databases
 from control.services.origin import Origin
 from dataplane import failpoints
-from dataplane.contracts import StoreRecord
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import choose_profile
 from dataplane.errors import DomainError
@@ -105,6 +103,7 @@ class Supervisor:
         self._storage: NodeStorage | None = None
         self._layout: Layout | None = None
         self._failure: Failure | None = None
+        self._lost_paths: list[str] = []
         self._lock: StorageLock | None = None
         self._listening: list[Listening] = []
         self._cluster: ClusterPort | None = None
@@ -229,7 +228,8 @@ class Supervisor:
             cluster_addresses=cluster_addresses,
         )
         if self._accept_loss and failure is None and storage.database is not None:
-            _hold_unknown_shards(storage.database, records)
+            provisioning.hold_unknown_shards(storage.database.server.url(REGIONAL_DATABASE), records)
+        self._lost_paths = provisioning.record_faults(identity.node_id, records, self._options.region)
         node = RunningNode(
             pid=os.getpid(),
             node_id=identity.node_id,
@@ -376,9 +376,8 @@ class Supervisor:
             if not serving and all(child.ready for child in self._children):
                 serving = True
                 self._start_steward()
-                unavailable = [store.path for store in self._storage.stores if store.fault]
                 with contextlib.suppress(OSError):  # nobody reads: the node serves all the same
-                    sys.stdout.write(banner(node, self._storage.layout, self._options, unavailable))
+                    sys.stdout.write(banner(node, self._storage.layout, self._options, self._lost_paths))
                     sys.stdout.flush()
 
     def _lost(self, child: Child, status: int) -> None:
@@ -516,14 +515,6 @@ class Supervisor:
                 self._selector.unregister(key.fd)
                 key.data.read_ready()
         return signals
-
-
-def _hold_unknown_shards(database: MirroredServer, stores: Sequence[StoreRecord]) -> None:
-    """Keep the shards that the accepted database does not know: a newer one may still turn up."""
-    from anvil_site.snapshots.recovery.loading import hold_unknown_shards  # noqa: PLC0415 - needed in this case only
-
-    with psycopg.connect(database.server.url(REGIONAL_DATABASE)) as connection:
-        hold_unknown_shards(connection, [store.number for store in stores])
 
 
 def _remove_descriptions(root: Path) -> None:

@@ -12,7 +12,7 @@ import pytest
 from tests.support.crashes.drive_load import BUCKET, DriveLoad
 from tests.support.crashes.drive_losses import lose, replace_and_heal
 from tests.support.crashes.drive_node import DriveNode, destroy, drive_node
-from tests.support.node_process import read_credentials
+from tests.support.node_process import PRESENT, read_credentials
 from tests.support.postgres import Databases
 from tests.support.snapshots import wait_for_snapshot
 from tests.support.waiting import wait_until
@@ -50,7 +50,9 @@ def test_six_stores_lose_the_database_and_a_mirror_twice(tmp_path: Path) -> None
         identity, load = node_id(node), DriveLoad(node.app)
         first = [node.primary, node.mirrors()[0]]
         lose(node, load, first, killed=False)
-        wait_until(lambda: "of which 2 are unavailable" in node.life.log.read_text(), "the new banner is true")
+        wait_until(
+            lambda: f"unavailable: {first[0]}, {first[1]}" in node.life.log.read_text(), "the new banner is true"
+        )
         replace_and_heal(node, first, 2)
         lose(node, load, [node.primary, node.mirrors()[1]], killed=True)
         assert node_id(node) == identity
@@ -76,6 +78,9 @@ def test_the_old_first_drive_never_serves_its_database(tmp_path: Path) -> None:
         node.app.s3().create_bucket(Bucket=BUCKET)
         put(node, "old")
         node.kill()
+        refusal = node.refusal(EMBEDDED_DATABASE_SETTINGS="work_mem=1kB")
+        assert "Check EMBEDDED_DATABASE_SETTINGS" in refusal
+        assert not node.logged("The embedded database needs recovery")
         unplug(first)
         subprocess.run(["cp", "-a", first.with_suffix(".away"), tmp_path / "copy"], check=True)
         node.start()
@@ -221,12 +226,32 @@ def test_an_unmirrored_database_is_recovered_from_a_snapshot(tmp_path: Path) -> 
         node.start(EMBEDDED_DATABASE_MIRRORS="off")
         wait_until(lambda: not list(tmp_path.glob("d*/mirror/*")), "the mirrors are deleted")
         node.stop()
-        destroy(node.paths[0])
+        unplug(node.paths[0])
+        assert f"{node.paths[0]} (no such file" in node.command("cluster", "status", check=False).stderr
+        wrong_key = ("env", f"ANVIL_SECRET_ENCRYPTION_KEY={os.urandom(32).hex()}", *PRESENT.command("recover"))
+        assert subprocess.run(wrong_key, env=node.life.environ, capture_output=True, check=False).returncode == 1
+        plug_in(node.paths[0])
+        node.start(EMBEDDED_DATABASE_MIRRORS="off", METADATA_SNAPSHOT_INTERVAL_SECONDS="0")
+        assert node.primary == node.paths[0], "a recovery that failed has changed nothing"
+        node.app.s3().create_bucket(Bucket="later")
+        node.stop()
+
+        unplug(node.paths[0])
         assert "run `anvil recover`" in node.refusal()
         node.command("recover")
-        node.start()
+        plug_in(node.paths[0])
+        node.start(EMBEDDED_DATABASE_MIRRORS="off")
         load.check()
         assert (node_id(node), node.console_login_works()) == (identity, True)
+        assert node.app.raw("HEAD", "/later").status == 404
+        node.stop()
+
+        # The manual's way back to a database that was set aside.
+        [newer] = node.paths[0].glob("set-aside/*/postgres")
+        (node.primary / "postgres").rename(tmp_path / "recovered")
+        newer.rename(node.primary / "postgres")
+        node.start()
+        assert node.app.raw("HEAD", "/later").status == 200
         node.wait_mirrored(1)
 
 

@@ -95,6 +95,19 @@ class StorageLock:
         return next((pid for pid in pids if pid != str(os.getpid()) and _is_alive(pid)), "")
 
 
+def is_claimed(paths: Sequence[Path]) -> bool:
+    """Return whether a node or a command holds the lock on any of the paths."""
+
+    def is_locked(path: Path) -> bool:
+        descriptor, _ = _open(path, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            return not _try_lock(descriptor, fcntl.LOCK_SH)
+        finally:
+            os.close(descriptor)
+
+    return any(found is True for found in on_drives(paths, is_locked).values())
+
+
 def _open(path: Path, flags: int) -> tuple[int, tuple[int, int]]:
     descriptor = os.open(path, flags, 0o600)
     status = os.fstat(descriptor)

@@ -6,6 +6,7 @@ Must not know: databases, which give numbers to stores.
 from __future__ import annotations
 
 import json
+import logging
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -22,8 +23,10 @@ from anvil_site.drive_calls import START_TIMEOUT_SECONDS, on_drive
 from anvil_site.layout import Layout, StorageError
 from anvil_site.node.drives.drive_replacement import adopt_empty_drive, remember_mounts
 from anvil_site.node.start.durable_files import create_private, make_private_directory, write_private
-from dataplane.shards.identity import NotAStore, prepare_store, read_identity
+from dataplane.shards.identity import IDENTITY_FILE, NotAStore, prepare_store, read_identity
 from gossip.identity import NodeKey, id_text
+
+logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +82,8 @@ def prepare_stores(paths: Sequence[Path], layout: Layout) -> list[LocalStore]:
             adopt_empty_drive(path, remembered, layout)
             read_identity(path)
         else:
+            if known and not (path / IDENTITY_FILE).exists():
+                logger.warning("Creating a new store; if the path is mistyped, correct it", extra={"path": str(path)})
             make_private_directory(path)
         return prepare_store(path).id  # the directories of a known store may be missing
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from pathlib import Path
 
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
@@ -15,7 +14,7 @@ from anvil_site.python_build import is_optimized
 from dataplane.shards.native_read import native_read
 
 
-def banner(node: RunningNode, layout: Layout, options: Options, unavailable: Sequence[Path] = ()) -> str:
+def banner(node: RunningNode, layout: Layout, options: Options, unavailable: Sequence[str] = ()) -> str:
     database = read_database_status(layout) if node.embedded_database else None
     lines = {
         "S3 and gRPC": f"{node.api_url}   (listening on {node.api_address})",
@@ -49,21 +48,18 @@ def embedded_database(status: DatabaseStatus | None) -> str:
     return ", ".join(filter(None, parts))
 
 
-def redundancy(profile: str, stores: int, mirrors: int | None = None, unavailable: Sequence[Path] = ()) -> str:
+def redundancy(profile: str, stores: int, mirrors: int | None = None, unavailable: Sequence[str] = ()) -> str:
     """Return what the profile K+M survives; it is "" in a cluster. `mirrors` counts those of an embedded database."""
     if not profile:
         return "by the nodes that live: `anvil cluster status`"
     m = int(profile.partition("+")[2] or 0)
     if m == 0:
         return f"{profile} on {stores} store: none, a failed drive loses data; add drives to STORAGE_PATH"
-    faults = []
-    if unavailable:
-        count = f"{len(unavailable)} {'is' if len(unavailable) == 1 else 'are'}"
-        faults.append(f"of which {count} unavailable ({', '.join(map(str, unavailable))})")
+    faults = [f"unavailable: {', '.join(unavailable)}"] if unavailable else []
     if mirrors is not None and mirrors < m:
-        faults.append(f"but the database has {mirrors} mirror{'s' * (mirrors != 1)}")
+        faults.append(f"the database has {mirrors} mirror{'s' * (mirrors != 1)} instead of {m}")
     if faults:
-        return f"{profile} over {stores} stores, {', '.join(faults)}: reduced, see `anvil cluster status`"
+        return f"{profile} over {stores} stores, but reduced ({'; '.join(faults)})"
     return f"{profile} over {stores} stores: tolerates the loss of any {m}"
 
 

@@ -24,16 +24,18 @@ from anvil_site.configuration.env_file import decoded
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.databases.lock_waits import giving_way
 from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, expected_migrations, missing_migrations
+from anvil_site.drive_calls import on_drives
 from anvil_site.layout import Layout, StorageError
 from anvil_site.node.drives.stores import LocalStore
 from anvil_site.node.start.durable_files import write_private
 from control.models import AdminUser, Tenant
 from control.services.origin import Origin
 from control.services.provisioning import FirstSecrets, new_first_secrets, provision_defaults
-from control.services.topology import nodes, regions
+from control.services.topology import nodes, regions, store_faults
 from dataplane.contracts import StoreRecord
 from dataplane.crypto.keys import KeyRing
 from dataplane.failpoints import hit
+from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreFault, probe_store
 
 _MIGRATION_LOCK = 0x616E76696C_6D  # "anvil" "m": one node migrates at a time
 _LOOK_AGAIN_SECONDS = 0.2
@@ -197,6 +199,28 @@ def register(
         for record in nodes.stores_of(region)
         if record.id in paths
     )
+
+
+def record_faults(node_id: str, stores: Sequence[StoreRecord], region: str) -> list[str]:
+    """Probe the stores, so that the status is right from the first request. Return the paths of the lost ones."""
+    by_path = {Path(store.path): store for store in stores}
+    hanging = StoreFault(FaultReason.HANGING, f"its drive did not answer within {HANGING_SECONDS:g} s")
+    found = on_drives(by_path, lambda path: probe_store(by_path[path]), HANGING_SECONDS)
+    faults = {
+        by_path[path].number: fault if isinstance(fault, StoreFault) else hanging
+        for path, fault in found.items()
+        if fault is not None
+    }
+    store_faults.record(node_id, stores, faults)
+    return [lost.path or f"store {lost.number}" for lost in store_faults.recorded(region) if lost.node_id == node_id]
+
+
+def hold_unknown_shards(regional_url: str, stores: Sequence[StoreRecord]) -> None:
+    """Keep the shards that the database does not know after an accepted loss: a newer one may still turn up."""
+    from anvil_site.snapshots.recovery import loading  # noqa: PLC0415 - needed in this case only
+
+    with psycopg.connect(regional_url) as connection:
+        loading.hold_unknown_shards(connection, [store.number for store in stores])
 
 
 def _capacity_bytes(path: Path) -> int:

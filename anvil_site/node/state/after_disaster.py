@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
+from collections.abc import Callable
 from pathlib import Path
 
 from anvil_site.configuration.options import Options
@@ -12,32 +14,37 @@ from anvil_site.databases.mirrors.restore import restore_points
 from anvil_site.drive_calls import START_TIMEOUT_SECONDS
 from anvil_site.layout import Layout, StorageError
 from anvil_site.node.state import refusals
-from anvil_site.node.state.node_files import repair_files
+from anvil_site.node.state.node_files import read_all_files, repair_files
 from anvil_site.node.state.recovery import Recovery, RecoveryFailed, read_copies
 from anvil_site.node.state.replicas import Replicas
 from anvil_site.node.state.survey import Survey, take_survey
 
 
-def give_up_lost_database(options: Options) -> Layout:
+def give_up_lost_database(options: Options, require_snapshot: Callable[[Options], object]) -> Layout:
     """Return the primary store, after moving the node's identity and secrets to another one if it is lost.
 
-    A lost embedded database is taken out of the record, so that a new one may be created. Call this with the stores
-    locked. Raises `StorageError`, also where a mirror can still restore everything, or OSError.
+    A lost embedded database is taken out of the record, so that a new one may be created. Its drive may only be
+    unmounted, so `require_snapshot` is called first, with the server key in its options, and must raise unless the
+    recovery can succeed. Call this with the stores locked. Raises `StorageError`, also where a mirror can still
+    restore everything, or OSError.
     """
     survey = take_survey(options.storage_paths, START_TIMEOUT_SECONDS, probe=True)
     refusals.refuse_mixed_stores(survey)
     primary = None if survey.primary in survey.faults else survey.primary
-    if survey.record is None:
-        return Layout(primary or next((path for path in survey.found if path not in survey.faults), survey.paths[0]))
-    record = survey.record_at_present_paths()
-    is_lost = options.embedded_database and (primary is None or not survey.found[primary].has_database)
+    has_database = any(path == primary and facts.has_database for path, facts in survey.found.items())
+    is_lost = options.embedded_database and not has_database
     if options.embedded_database:
         refusals.refuse_rivals(survey)
-    if options.embedded_database and not is_lost:
-        refusals.refuse_possibly_outdated(survey)
     if is_lost:
         _refuse_if_mirrored(survey)
-        record = record.changed(mirrors={}, database="", epoch=record.epoch + 1)
+        require_snapshot(_with_server_key(options, survey))
+    if survey.record is None:
+        return Layout(primary or next((path for path in survey.found if path not in survey.faults), survey.paths[0]))
+    record = survey.record_at_present_paths(new_epoch=is_lost)
+    if is_lost:
+        record = record.changed(mirrors={}, database="")
+    elif options.embedded_database:
+        refusals.refuse_possibly_outdated(survey)
     if primary is None:
         try:
             record = Recovery(survey, record, Placement(survey.paths, "off"), accept_loss=False).move_node_files()
@@ -50,6 +57,22 @@ def give_up_lost_database(options: Options) -> Layout:
     layout = Layout(Path(record.stores[record.primary]))
     repair_files(layout, read_copies(survey) or {}, options)
     return layout
+
+
+def _with_server_key(options: Options, survey: Survey) -> Options:
+    """Return the options with the generated server key, unless they give one."""
+    if options.secret_encryption_key is not None:
+        return options
+    layout = Layout(survey.primary or survey.paths[0])
+    files = read_copies(survey) or (read_all_files(layout) if layout.root in survey.found else {})
+    try:
+        key = bytes.fromhex(files[str(layout.secret_encryption_key.relative_to(layout.root))].decode())
+    except (KeyError, ValueError):
+        raise StorageError(
+            "The stores that are present cannot restore the server key. Mount more of them, or set "
+            "ANVIL_SECRET_ENCRYPTION_KEY to your copy of it."
+        ) from None
+    return dataclasses.replace(options, secret_encryption_key=key)
 
 
 def _refuse_if_mirrored(survey: Survey) -> None:

@@ -146,8 +146,8 @@ class NodeStorage:
             record = recovery.rebuild_database({**self._settings, "wal_keep_size": "32MB"})
         except RecoveryFailed as error:
             if reason == survey.lost_database():
-                used = [path for path, facts in survey.found.items() if facts.was_used]
-                raise StorageError(refusals.database_lost(f"{reason} {error}", used)) from error
+                detail = error if record.database else refusals.OWN_DATABASE
+                raise StorageError(refusals.database_lost(f"{reason} {detail}")) from error
             if failure is None or not failure.is_damage:
                 raise StorageError(f"{reason} No mirror could replace it, and nothing was changed. {error}") from error
             logger.error("The damaged database stays in use", extra={"reason": str(error)})

@@ -47,7 +47,7 @@ class Recovery:
 
     def move_node_files(self) -> NodeRecord:
         """Make another store primary for a node without an embedded database. Raises `RecoveryFailed` or OSError."""
-        self._require_quorum()
+        self._require_quorum(can_go_on=False)
         files = self._files()
         for target in self._targets(1 << 20, source=None):
             return self._commit(target, files, self.record.mirrors)
@@ -55,7 +55,7 @@ class Recovery:
 
     def rebuild_database(self, settings: Mapping[str, str]) -> NodeRecord:
         """Rebuild the database and return the record of the new generation. Raises `RecoveryFailed` or OSError."""
-        self._require_quorum()
+        self._require_quorum(can_go_on=any(self._all_mirrors()))
         findings: list[str] = []
         points = self._points(findings)
         files = self._files() if points else {}
@@ -72,11 +72,12 @@ class Recovery:
                 return self._install(point, target, files)
         raise RecoveryFailed(" ".join(findings))
 
-    def _require_quorum(self) -> None:
+    def _require_quorum(self, *, can_go_on: bool) -> None:
+        """`can_go_on` says whether accepting a loss would lead anywhere."""
         if not self.survey.has_quorum and not self.accept_loss:
+            advice = f" To use the newest state that is left, start the node once with {ACCEPT_FLAG}."
             raise RecoveryFailed(
-                f"No other store takes over, because {missing_stores(self.survey)} Mount more of them, or start the "
-                f"node once with {ACCEPT_FLAG} to go on with the newest state that is left."
+                f"No other store takes over, because {missing_stores(self.survey)}{advice * can_go_on}"
             )
 
     def _files(self) -> Files:

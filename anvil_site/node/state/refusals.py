@@ -10,6 +10,7 @@ from anvil_site.layout import Layout, StorageError
 from anvil_site.node.state.survey import Survey
 
 ACCEPT_FLAG = "--accept-data-loss"
+OWN_DATABASE = "If the node has its own PostgreSQL, set GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL."
 MANUAL = "docs/operate/recover.md"
 
 
@@ -77,7 +78,7 @@ def refuse_empty_start(survey: Survey, layout: Layout) -> None:
     used = [path for path, facts in survey.found.items() if facts.was_used]
     primary = survey.found.get(layout.root)
     if used and not (primary is not None and primary.has_identity and primary.has_database):
-        raise StorageError(database_lost(f"There is no embedded database of theirs in {layout.postgres}.", used))
+        raise StorageError(database_lost(f"{layout.postgres} has no database for {_listed(used)}. {OWN_DATABASE}"))
     for path, error in survey.faults.items():
         if not isinstance(error, FileNotFoundError) and (not used or path == layout.root):
             raise StorageError(f"The storage path {path} cannot be used: {describe(error)}.")
@@ -92,12 +93,11 @@ def refuse_missing_key(layout: Layout) -> None:
         )
 
 
-def database_lost(reason: str, used: Sequence[Path]) -> str:
+def database_lost(reason: str) -> str:
     """Return the refusal for a database that is missing and cannot be rebuilt from a mirror."""
     return (
-        f"The stores {_listed(used)} are in use, so this is not a first start. {reason} Nothing was changed; keep the "
-        "stores as they are. If a drive is not mounted, mount it. If the node has its own PostgreSQL, set "
-        "GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL. If the database is lost, run `anvil recover` or restore a "
+        f"The stores hold data, so this is not a first start, and nothing was changed. {reason} Keep the stores as "
+        "they are, and mount any drive that is absent. If the database is lost, run `anvil recover` or restore a "
         f"backup: see {MANUAL}."
     )
 

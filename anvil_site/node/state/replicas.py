@@ -96,8 +96,8 @@ class Replicas:
 
     def notices(self) -> Sequence[str]:
         return [
-            f"{folder} holds outdated files of the node's database, which are not used. Delete that folder when "
-            "`anvil verify` passes and nothing is missing."
+            f"{folder} holds a database or mirror that was replaced and is not used. After `anvil recover` or an "
+            "accepted loss it may be the only copy of later writes (docs/operate/recover.md); otherwise delete it."
             for replica in self._replicas.values()
             for folder in replica.set_aside
         ]

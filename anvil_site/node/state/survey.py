@@ -149,7 +149,7 @@ class Survey:
         elif path not in self.paths:
             reason = "not in STORAGE_PATH"
         elif self.found[path].store_id != store_id:
-            reason = "another store is there" if self.found[path].store_id else f"it has no readable {IDENTITY_FILE}"
+            reason = "another store is there" if self.found[path].store_id else "not mounted, or emptied"
         else:
             reason = "its files are outdated or missing"
         return f"{path} ({reason})"

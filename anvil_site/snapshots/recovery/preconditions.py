@@ -14,8 +14,9 @@ AUDIT_ACTION: Final = "metadata.recover"
 _GLOBAL_TABLES: Final = ("control_node", "control_tenant", "control_bucket", "control_adminuser", "control_region")
 _REGIONAL_TABLES: Final = (OBJECT_VERSION, BLOB, BUCKET_STATE, VECTOR_BUCKET, LEASE)
 _USE_NEW_DATABASES: Final = (
-    "Recovery never overwrites a database. Leave it as it is, create new empty databases, and set "
-    "GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL to them."
+    "Recovery never overwrites a database, and one that works needs none: start the node. To go back to a snapshot "
+    "all the same, create new empty databases and set GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL to them, or move "
+    "the directory postgres/ of an embedded database out of its store."
 )
 
 

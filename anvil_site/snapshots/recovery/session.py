@@ -15,6 +15,7 @@ from anvil_site.node.state.command_database import start_database
 from anvil_site.node.state.primary_store import survey_for_command
 from anvil_site.snapshots.local_files import StorePath
 from anvil_site.snapshots.reading import LocalShardFiles, finished_prefixes
+from anvil_site.snapshots.recovery.choice import choose
 from anvil_site.snapshots.recovery.procedure import Recovery, Request, no_snapshot
 
 
@@ -29,7 +30,7 @@ def recovery_on_this_node(
         raise no_snapshot(options.storage_paths)
     lock = StorageLock(options.storage_paths)
     try:
-        layout = give_up_lost_database(options)
+        layout = give_up_lost_database(options, lambda keyed: choose(keyed, LocalShardFiles(stores), request.snapshot))
         node_id = load_identity(layout).node_id  # From here on, commands find the node's database in this store.
         if options.embedded_database:
             start_database(layout, survey_for_command(options.storage_paths))

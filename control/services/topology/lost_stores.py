@@ -24,7 +24,8 @@ _REPLACE = "If the drive has failed, mount an empty one at this path, or remove 
 _ADVICE: Final[dict[str, str]] = {
     FaultReason.MISSING: "Mount its drive. If the drive has failed, create the directory on a new one and run "
     "`anvil admin stores replace` with this path.",
-    FaultReason.EMPTY: "Mount its drive. If the drive is new, run `anvil admin stores replace` with this path.",
+    FaultReason.EMPTY: "Mount its drive. If the drive is new, give it to the node's account and run "
+    "`anvil admin stores replace` with this path.",
     FaultReason.FOREIGN: "Mount the right drive at this path, and keep the other one as it is.",
     FaultReason.DAMAGED: f"Check its file system. {_REPLACE}",
     FaultReason.READ_ONLY: f"Check the kernel log, repair the file system and mount it read-write. {_REPLACE}",
