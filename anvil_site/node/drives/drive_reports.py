@@ -13,6 +13,8 @@ from control.services.repair import repair
 from control.services.topology import store_faults, stores
 from dataplane import metrics
 from dataplane.contracts import StoreRecord, StoreState
+from dataplane.jobs.scans.pass_names import REBALANCE
+from dataplane.jobs.scans.passes import PassRows, request_pass
 from dataplane.jobs.scans.store_scans import StoreScans
 from dataplane.shards.store_health import StoreFault
 from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
@@ -25,7 +27,10 @@ _Labels = tuple[str, str, str, str]
 class DriveReports:
     """The metrics of this node's own stores do not depend on the database, which may be on the lost drive."""
 
-    def __init__(self, node: RunningNode, watch: StoreWatch, sightings: StoreSightings, scans: StoreScans) -> None:
+    def __init__(
+        self, node: RunningNode, watch: StoreWatch, sightings: StoreSightings, scans: StoreScans, passes: PassRows
+    ) -> None:
+        self._passes = passes
         self._node = node
         self._watch = watch
         self._sightings = sightings
@@ -63,6 +68,9 @@ class DriveReports:
         for number in possibly_empty:
             self._scans.request_now(number)
         await self._sightings.run()
+        if possibly_empty:
+            # Objects that were written without these stores have less parity, and the next drive may fail any time.
+            await request_pass(self._passes, REBALANCE, self._node.node_id)
         await in_thread(repair.hasten)
 
     def _is_own(self, store: StoreRecord) -> bool:

@@ -85,7 +85,7 @@ async def open_repairs(
     rebalance = _rebalance(options, engine, throttle, PassKeeper(leases, keeper))
     scans = _store_scans(engine, reports, PassKeeper(leases, keeper, settle=reports.flush))
     sightings = StoreSightings(options.region, engine.own_stores, grace_seconds=options.repair_grace_seconds)
-    drive_reports = DriveReports(node, watch, sightings, scans)
+    drive_reports = DriveReports(node, watch, sightings, scans, leases)
     drives = DriveWatch(node.stores, find_layout(options.storage_paths), drive_reports)
     blobs = RepairBlob(
         rows,
