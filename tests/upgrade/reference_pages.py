@@ -102,7 +102,7 @@ def _choices(row: Row) -> set[str]:
 def metrics(old: str, new: str) -> Iterator[str]:
     """Names, kinds and labels."""
     after = {row.first: row for row in rows(new)}
-    for row in rows(old):
+    for row in (row for row in rows(old) if "kind" in row.cells):
         if row.first not in after:
             yield f"metric {row.first} is gone"
             continue

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from botocore.exceptions import ClientError
+
 from tests.support.bucket_logs import let_logs_in
 from tests.support.bucket_policies import statement
 from tests.support.requests import kept_documents
@@ -63,7 +65,13 @@ def _kept(s3: Any) -> None:
             kept_documents.put(s3, word, BUCKET, name)
     s3.create_bucket(Bucket="replicated")
     s3.put_bucket_versioning(Bucket="replicated", VersioningConfiguration={"Status": "Enabled"})
-    s3.put_bucket_replication(Bucket="replicated", ReplicationConfiguration=kept_documents.REPLICATION)
+    rule = {"Bucket": "replicated", "ReplicationConfiguration": kept_documents.REPLICATION}
+    try:
+        s3.put_bucket_replication(**rule)
+    except ClientError:  # The first release only stored the rule; later ones need its destination.
+        s3.create_bucket(Bucket="copy")
+        s3.put_bucket_versioning(Bucket="copy", VersioningConfiguration={"Status": "Enabled"})
+        s3.put_bucket_replication(**rule)
     s3.put_bucket_accelerate_configuration(Bucket=BUCKET, AccelerateConfiguration={"Status": "Enabled"})
     s3.put_bucket_request_payment(Bucket=BUCKET, RequestPaymentConfiguration={"Payer": "Requester"})
 

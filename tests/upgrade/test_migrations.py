@@ -58,8 +58,9 @@ def dangers(operation: Operation, tables: Mapping[str, str]) -> Iterator[tuple[s
             yield table, "it may read or rewrite all rows under a lock, or take away what the release reads"
 
 
-def test_migrations_since_the_release_are_safe_under_its_load() -> None:
-    paths, loader = released_paths_or_skip(releases()[-1]), MigrationLoader(None)
+def objections_since(release: str) -> dict[tuple[str, str], str]:
+    """Return what `dangers` objects to in the migrations that the release lacks, by migration and table."""
+    paths, loader = released_paths_or_skip(release), MigrationLoader(None)
     ours = [(app, name) for app, name in loader.disk_migrations if app in FOLDERS]
     released = [(app, name) for app, name in ours if f"{FOLDERS[app]}/{name}.py" in paths]
     state = loader.project_state(released).models
@@ -67,12 +68,16 @@ def test_migrations_since_the_release_are_safe_under_its_load() -> None:
         app: {name: model.options.get("db_table", f"{app}_{name}") for (of, name), model in state.items() if of == app}
         for app in FOLDERS
     }
-    found = {
+    return {
         (f"{app}.{name}", table): f"{operation.describe()}: {objection}"
         for app, name in set(ours) - set(released)
         for operation in loader.disk_migrations[app, name].operations
         for table, objection in dangers(operation, tables[app])
     }
+
+
+def test_migrations_since_each_release_are_safe_under_its_load() -> None:
+    found = {where: what for release in releases() for where, what in objections_since(release).items()}
     assert {where: what for where, what in found.items() if where not in HARMLESS} == {}
     assert HARMLESS.keys() <= found.keys(), "remove from HARMLESS what nothing objects to"
 
