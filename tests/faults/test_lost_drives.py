@@ -120,8 +120,10 @@ def test_a_drive_that_hangs_turns_read_only_fails_and_is_missing_at_the_start(tm
         pytest.skip(reason)
     drive = CrashableDrive(tmp_path, "d6")
     drive.path.chmod(0o700)
+    # A file system cannot be remounted read-only while a mirror has a file open on it.
+    options = {"EMBEDDED_DATABASE_MIRRORS": ",".join(str(tmp_path / f"d{number}") for number in (1, 2, 3))}
     try:
-        with running_node(tmp_path, stores=6, workers=1) as process:
+        with running_node(tmp_path, stores=6, workers=1, options=options) as process:
             node = DamagedNode(process, "plain", "plain")
             until_healthy(node)
             _hang(node, drive)

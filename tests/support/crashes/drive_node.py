@@ -82,11 +82,11 @@ class DriveNode:
             self.credentials = read_credentials(self.paths[0] / "credentials.env")
 
     def refusal(self, *flags: str, paths: Sequence[Path] | None = None, **options: str) -> str:
-        """Start the node, which must exit with status 1, and return its last line."""
+        """Start the node, which must exit with status 1, and return its message."""
         life = self.launch(*flags, paths=paths, **options)
         wait_until(lambda: life.process.poll() is not None or self.is_ready(), "the node exits or serves")
         assert life.process.poll() == 1, life.log_text()
-        return life.log.read_text().splitlines()[-1]
+        return [line for line in life.log.read_text().splitlines() if line.startswith("anvil: ")][-1]
 
     def is_ready(self) -> bool:
         try:
