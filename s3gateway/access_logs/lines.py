@@ -7,11 +7,12 @@ left out. Must not know: where the line goes.
 
 from __future__ import annotations
 
+import enum
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from dataplane.access.policy.principals import caller_arn
@@ -67,6 +68,27 @@ _WORD_BORDER: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])")
 _UNSAFE: Final = re.compile(r'[\x00-\x1f\x7f"\\]')
 
 
+class SubrequestKind(enum.StrEnum):
+    """The operation field of a subrequest's line."""
+
+    BATCH_GET = "BATCH.GET.OBJECT"
+    """One of the objects that a gRPC call reads."""
+    ARCHIVE_ENTRY = "BATCH.PUT.OBJECT"
+    LINK_TARGET = "LINK.GET.OBJECT"
+
+
+class Subrequest(NamedTuple):
+    """A read or write of an object that the address of the request does not name."""
+
+    kind: SubrequestKind
+    key: str
+    version_id: str | None = None
+    size: int = 0
+    etag: str = ""
+    status: int = 200
+    error_code: str = ""
+
+
 @dataclass(frozen=True, slots=True)
 class LoggedRequest:
     """One request as it was answered. Sizes in bytes, times in milliseconds."""
@@ -91,13 +113,15 @@ class LoggedRequest:
     by_acl: bool = False
     """Whether it was an ACL that allowed it, and nothing else."""
     deleted: Sequence[tuple[str, str | None]] = ()
-    """The keys and versions that DeleteObjects took away."""
+    """The keys and versions that DeleteObjects or RenameObject removed."""
     copied: CopiedObject | None = None
     """Set where the bucket is the source of a copy: what was read of it."""
+    subrequests: Sequence[Subrequest] = ()
+    """If there are any, only they are logged. The request itself gets its line when it ends."""
 
     @property
     def line_count(self) -> int:
-        return 1 + len(self.deleted)
+        return len(self.subrequests) or 1 + len(self.deleted)
 
 
 def is_change(operation: Operation | None) -> bool:
@@ -107,9 +131,22 @@ def is_change(operation: Operation | None) -> bool:
 def request_lines(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
     """S3's own format: 26 fields, parted by blanks.
 
-    One line, and after it one for each key that DeleteObjects took away. The source of a copy has one of its own.
+    The request has one line, followed by one for each key that it removed. The source of a copy and each subrequest
+    have a line of their own.
     """
     who, how = _who(logged, proxies), _how(logged)
+    if logged.subrequests:
+        return "".join(
+            _line(
+                (
+                    who,
+                    each.kind,
+                    _of_object(str(each.status), each.key, each.version_id, each.size, each.error_code),
+                    how,
+                )
+            )
+            for each in logged.subrequests
+        )
     if logged.copied is not None:
         _, key, version_id, size = logged.copied
         return _line((who, f"{_operation(logged)}_GET", _of_object("200", key, version_id, size), how))
@@ -169,9 +206,9 @@ def _how(logged: LoggedRequest) -> str:
     )
 
 
-def _of_object(status: str, key: str, version_id: str | None, size: int = 0) -> str:
+def _of_object(status: str, key: str, version_id: str | None, size: int = 0, error_code: str = "") -> str:
     """Fields 8 to 18 of an object that the address does not name. As at AWS the request itself is described once."""
-    return f"{_key(key)} - {status} - - {_number(size)} - - - - {version_id or DASH}"
+    return f"{_key(key)} - {status} {error_code or DASH} - {_number(size)} - - - - {version_id or DASH}"
 
 
 def change_lines(logged: LoggedRequest, changed: Iterable[tuple[str, str | None]]) -> str:
@@ -196,6 +233,15 @@ def change_lines(logged: LoggedRequest, changed: Iterable[tuple[str, str | None]
         if key == logged.key
         else _line((owner, bucket, moment, gone, _key(key), DASH, DASH, DASH))
         for key, _ in changed
+    )
+
+
+def entry_change_lines(logged: LoggedRequest, entries: Iterable[Subrequest]) -> str:
+    """Return the journal lines, in Ceph's format, of archive entries that were stored."""
+    start = (logged.bucket.tenant_name, logged.bucket.name, _time(logged.moment), f"REST.{_OF_CHANGES['PutObject']}")
+    return "".join(
+        _line((*start, _key(each.key), _number(each.size), each.version_id or DASH, each.etag or DASH))
+        for each in entries
     )
 
 

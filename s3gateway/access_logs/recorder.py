@@ -21,7 +21,15 @@ from dataplane.contracts import BucketRecord, DocumentKind
 from dataplane.errors import DomainError
 from dataplane.log_lines import Destination, Lines, Source
 from dataplane.ports import Directory
-from s3gateway.access_logs.lines import LoggedRequest, change_lines, is_change, request_lines
+from s3gateway.access_logs.lines import (
+    LoggedRequest,
+    Subrequest,
+    SubrequestKind,
+    change_lines,
+    entry_change_lines,
+    is_change,
+    request_lines,
+)
 from s3gateway.error_map import to_s3_error
 from s3gateway.shapes.rules.logging_rule import LoggingRule, allows_keys, read_rule
 
@@ -112,6 +120,36 @@ class AccessLogs:
         if context.copied is not None and outcome.code == "200":
             self._take(replace(logged, bucket=context.copied.bucket, copied=context.copied))
 
+    async def note_subrequests(
+        self, context: RequestContext, bucket: BucketRecord, subrequests: Sequence[Subrequest]
+    ) -> None:
+        """Log the subrequests of a request that is still running. Raises S3Error as `write_change` does.
+
+        One request can have more subrequests than the buffer holds, so it waits for the buffer to be written.
+        """
+        if not subrequests:
+            return
+        logged = replace(self._logged(bucket, context, 0), subrequests=tuple(subrequests))
+        if self._waiting_lines + logged.line_count > WAITING_LIMIT // 2:
+            await self._write()
+        self._take(logged)
+        entries = [each for each in subrequests if each.kind is SubrequestKind.ARCHIVE_ENTRY]
+        if entries:
+            context.logged_entries = True
+            await self._write_entries(logged, entries)
+
+    async def _write_entries(self, logged: LoggedRequest, entries: Sequence[Subrequest]) -> None:
+        """Write the entries that were stored to the bucket's journal, if it keeps one."""
+        try:
+            rule = await rule_of(self._directory, logged.bucket)
+            if rule is None or not rule.journal:
+                return
+            stored = [each for each in entries if not each.error_code and rule.key_filter.matches(each.key)]
+            if stored:
+                await self._rows.add([self._lines(rule, logged, entry_change_lines(logged, stored))])
+        except DomainError as error:
+            raise to_s3_error(error) from error
+
     def _take(self, logged: LoggedRequest) -> None:
         if self._waiting_lines + logged.line_count > WAITING_LIMIT:
             metrics.ACCESS_LOG_LINES.labels("lost").inc(logged.line_count)
@@ -129,7 +167,7 @@ class AccessLogs:
             return
         try:
             rule = await rule_of(self._directory, bucket)
-            if rule is None or not rule.journal or response.status >= 300:
+            if rule is None or not rule.journal or response.status >= 300 or context.logged_entries:
                 return
             logged = replace(self._logged(bucket, context, received_bytes), reply_headers=response.headers)
             changed = [*([(context.key, None)] if context.key else ()), *context.deleted]
@@ -141,20 +179,19 @@ class AccessLogs:
 
     def _logged(self, bucket: BucketRecord, context: RequestContext, received_bytes: int) -> LoggedRequest:
         """What is known before there is a reply."""
-        operation = context.operation
         return LoggedRequest(
             bucket=bucket,
             moment=datetime.now(UTC),
             request=context.request,
             request_id=context.request_id,
             host_id=self._settings.host_id,
-            operation=operation,
+            operation=context.operation,
             key=context.key,
             principal=context.principal,
             received=received_bytes,
             of_website=context.for_browser,
             by_acl=context.by_acl,
-            deleted=context.deleted if operation is not None and operation.name == "DeleteObjects" else (),
+            deleted=context.deleted,
         )
 
     async def flush(self, bucket: BucketRecord, rule: LoggingRule, *, even_empty: bool) -> str | None:

@@ -48,3 +48,5 @@ class RequestContext:
     """The source of a copy, where its bucket is logged."""
     by_acl: bool = False
     """Whether it was an ACL that let the caller in, and nothing else."""
+    logged_entries: bool = False
+    """Whether entries of an archive were logged. The key of the address was not written in that case."""

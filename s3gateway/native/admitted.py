@@ -31,6 +31,7 @@ from s3gateway.operations.object_list import visible_page
 from s3gateway.operations.object_restore import require_restored
 from s3gateway.operations.personaldb import GroupOfCall
 from s3gateway.operations.sealing import asks_for_seal, is_customers, sealed, unsealed, unsealed_upload
+from s3gateway.operations.subrequest_log import SubrequestKind, failed, log_subrequests, read_of
 from s3gateway.routing.addressing import check_key
 
 
@@ -86,10 +87,21 @@ class AdmittedCall:
             await delete_bucket(self._call)
 
     async def find_object(self, key: str = "", *, content: bool = False, wanted: Slice | None = None) -> ObjectVersion:
-        call = self._call if not key else self._of_key(key)
+        if not key:
+            return await self._find(self._call, content, wanted)
+        call = self._of_key(key)
         try:
-            if key:
-                check_key(key)
+            version = await self._find(call, content, wanted)
+        except DomainError as error:
+            await log_subrequests(call, call.bucket, [failed(SubrequestKind.BATCH_GET, key, error)])
+            raise
+        await log_subrequests(call, call.bucket, [read_of(SubrequestKind.BATCH_GET, version)._replace(key=key)])
+        return version
+
+    async def _find(self, call: Call, content: bool, wanted: Slice | None) -> ObjectVersion:
+        try:
+            if call is not self._call:
+                check_key(call.key)
                 await call.authorization.learn_rules(call.bucket)
                 await call.authorization.before_look_up()
             version = await call.find_object(with_content=content, wanted=wanted)
