@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable
 from control.directory import bucket_records_with
 from control.models import BucketDocument, Remote, Webhook
 from control.services.accounts import remotes, webhooks
+from control.services.accounts.pausing import postpone_if_paused
 from dataplane.contracts import DocumentKind
 from dataplane.crypto.keys import KeyRing
 from dataplane.jobs import notify_webhook
@@ -42,12 +43,18 @@ def remote_names(tenant_id: int) -> list[str]:
 
 
 def open_remote(tenant_id: int, name: str, key_ring: KeyRing) -> tuple[str, str, str, str] | None:
-    """URL, region, access key and secret key of an S3 endpoint elsewhere."""
-    row = Remote.objects.filter(tenant_id=tenant_id, name=name).first()
-    return None if row is None else (row.url, row.region, row.access_key, remotes.open_secret(row, key_ring=key_ring))
+    """Return the URL, region, access key and secret key of a remote. Raise `Postponed` if it is paused."""
+    row = Remote.objects.filter(tenant_id=tenant_id, name=name).select_related("tenant").first()
+    if row is None:
+        return None
+    postpone_if_paused(row)
+    return row.url, row.region, row.access_key, remotes.open_secret(row, key_ring=key_ring)
 
 
 def open_webhook(webhook_id: int, key_ring: KeyRing) -> notify_webhook.Webhook | None:
-    """None for one that is deleted or switched off."""
-    row = Webhook.objects.filter(pk=webhook_id, enabled=True).first()
-    return None if row is None else notify_webhook.Webhook(row.url, webhooks.open_secret(row, key_ring=key_ring))
+    """Return None for a deleted or disabled webhook. Raise `Postponed` if it is paused."""
+    row = Webhook.objects.filter(pk=webhook_id, enabled=True).select_related("tenant").first()
+    if row is None:
+        return None
+    postpone_if_paused(row)
+    return notify_webhook.Webhook(row.url, webhooks.open_secret(row, key_ring=key_ring))

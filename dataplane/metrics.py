@@ -292,7 +292,7 @@ REPAIR_FAILURES = _counter(
 TASK_RUNS = _counter(
     "anvil_task_runs_total",
     "Task attempts by outcome: done, failed (retried), dead (failed permanently), lost (lease taken over), "
-    "postponed (held by a backup).",
+    "postponed (waiting, for example for a backup or a paused remote).",
     ("kind", "outcome"),
 )
 TASK_SECONDS = _histogram(

@@ -46,20 +46,21 @@ class RemoteChangeForm(ServiceForm):
 
     class Meta:
         model = Remote
-        fields = ["url", "region", "access_key"]
+        fields = ["url", "region", "access_key", "paused"]
+        help_texts = {"paused": "Nothing is sent, and replication waits. A restore pauses all remotes."}
 
     def change(self, row: Remote, given: dict[str, Any], origin: Origin) -> Remote:
         chosen = {name: given[name] for name in remotes.FIELDS if name != "secret_key" or given[name]}
-        return remotes.update(row, chosen, key_ring=installed().key_ring, origin=origin)
+        return remotes.update(row, chosen, key_ring=installed().key_ring, origin=origin, paused=given["paused"])
 
 
 @admin.register(Remote)
 class RemoteAdmin(ConsoleAdmin):
-    list_display = ("name", "tenant", "url", "access_key")
-    list_filter = ("tenant",)
+    list_display = ("name", "tenant", "url", "access_key", "paused")
+    list_filter = ("paused", "tenant")
     list_select_related = ("tenant",)
     search_fields = ("name", "url", "tenant__name")
-    readonly_fields = ("tenant", "name", "url", "region", "access_key", "created_at")
+    readonly_fields = ("tenant", "name", "url", "region", "access_key", "paused", "created_at")
     add_form_class = RemoteAddForm
     change_form_class = RemoteChangeForm
     removable = True

@@ -30,20 +30,23 @@ class WebhookAddForm(IssuingForm):
 class WebhookChangeForm(ServiceForm):
     class Meta:
         model = Webhook
-        fields = ["url", "enabled"]
-        help_texts = {"enabled": "Off: events are dropped, not queued."}
+        fields = ["url", "enabled", "paused"]
+        help_texts = {
+            "enabled": "Off: events are dropped, not queued.",
+            "paused": "Nothing is sent, and events are queued. A restore pauses all webhooks.",
+        }
 
     def change(self, row: Webhook, given: dict[str, Any], origin: Origin) -> Webhook:
-        return webhooks.update(row, url=given["url"], enabled=given["enabled"], origin=origin)
+        return webhooks.update(row, url=given["url"], enabled=given["enabled"], paused=given["paused"], origin=origin)
 
 
 @admin.register(Webhook)
 class WebhookAdmin(IssuingAdmin):
-    list_display = ("name", "tenant", "url", "enabled")
-    list_filter = ("enabled", "tenant")
+    list_display = ("name", "tenant", "url", "enabled", "paused")
+    list_filter = ("enabled", "paused", "tenant")
     list_select_related = ("tenant",)
     search_fields = ("name", "url", "tenant__name")
-    readonly_fields = ("tenant", "name", "url", "enabled", "created_at")
+    readonly_fields = ("tenant", "name", "url", "enabled", "paused", "created_at")
     add_form_class = WebhookAddForm
     change_form_class = WebhookChangeForm
     removable = True

@@ -43,8 +43,8 @@ CREDENTIAL_COLUMNS = ("client_id", "tenant", "app", "enabled", "created_at", "ro
 KEY_COLUMNS = ("name", "tenant", "key_id", "enabled", "version", "created_at", "rotated_at")
 GRANT_COLUMNS = ("tenant", "app", "action", "resource", "created_at")
 BUCKET_COLUMNS = ("name", "tenant", "region", "state", "public_read", "object_lock", "created_at")
-REMOTE_COLUMNS = ("tenant", "name", "url", "region", "access_key", "created_at")
-WEBHOOK_COLUMNS = ("tenant", "name", "url", "enabled", "created_at")
+REMOTE_COLUMNS = ("tenant", "name", "url", "region", "access_key", "created_at", "paused")
+WEBHOOK_COLUMNS = ("tenant", "name", "url", "enabled", "created_at", "paused")
 USER_COLUMNS = ("username", "email", "role", "tenant", "active", "last_login", "created_at")
 AUDIT_COLUMNS = ("id", "created_at", "actor", "action", "target", "reason")
 
@@ -155,6 +155,7 @@ def remote_row(remote: Remote) -> dict[str, Any]:
         "region": remote.region,
         "access_key": remote.access_key,
         "created_at": remote.created_at,
+        "paused": remote.paused,
     }
 
 
@@ -165,6 +166,7 @@ def webhook_row(webhook: Webhook) -> dict[str, Any]:
         "url": webhook.url,
         "enabled": webhook.enabled,
         "created_at": webhook.created_at,
+        "paused": webhook.paused,
     }
 
 

@@ -20,6 +20,8 @@ class Remote(models.Model):
     access_key = models.CharField(max_length=256)
     sealed_secret = models.BinaryField(editable=False)
     key_id = models.CharField(max_length=64, editable=False)
+    paused = models.BooleanField(default=False, db_default=False)
+    """Nothing is sent to a paused remote. Its replication tasks wait until it is resumed."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

@@ -20,6 +20,8 @@ class Webhook(models.Model):
     sealed_secret = models.BinaryField(editable=False)
     key_id = models.CharField(max_length=64, editable=False)
     enabled = models.BooleanField(default=True)
+    paused = models.BooleanField(default=False, db_default=False)
+    """Messages for a paused webhook wait until it is resumed, whereas those for a disabled one are discarded."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

@@ -42,7 +42,7 @@ class Webhook:
 
 class Webhooks(Protocol):
     async def webhook(self, webhook_id: int) -> Webhook | None:
-        """None for one that is deleted or switched off."""
+        """Return None for a deleted or disabled webhook. Raise `Postponed` if it is paused."""
         ...
 
 

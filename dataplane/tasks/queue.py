@@ -68,8 +68,8 @@ class TaskQueue(Protocol):
         """`retry_seconds` None: the task is dead. `priority` None: as it was."""
         ...
 
-    async def give_back(self, task: Any) -> bool:
-        """The task is due at once and nothing is held against it: its worker is being stopped."""
+    async def give_back(self, task: Any, reason: str | None = None, seconds: float = 0.0) -> bool:
+        """Make the task due in `seconds` without counting the attempt: it was postponed, or its worker is stopping."""
         ...
 
     async def counts(self) -> Sequence[TaskCount]: ...

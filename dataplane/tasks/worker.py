@@ -161,7 +161,7 @@ class TaskWorker:
         if working.cancelled():
             return await self._fail(kind, task, "cancelled")
         if isinstance(error := working.exception(), Postponed):
-            return "postponed" if await self._queue.fail(task, str(error), error.seconds) else "lost"
+            return "postponed" if await self._queue.give_back(task, str(error), error.seconds) else "lost"
         if error is not None:
             if hopeless := isinstance(error, HOPELESS):
                 logger.error(

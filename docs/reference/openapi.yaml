@@ -3624,6 +3624,10 @@ paths:
         schema:
           type: integer
       - in: query
+        name: paused
+        schema:
+          type: boolean
+      - in: query
         name: tenant
         schema:
           type: string
@@ -4886,6 +4890,10 @@ paths:
         description: Number of results to return per page.
         schema:
           type: integer
+      - in: query
+        name: paused
+        schema:
+          type: boolean
       - in: query
         name: tenant
         schema:
@@ -7903,6 +7911,9 @@ components:
           minLength: 1
           description: Kept encrypted, never shown.
           maxLength: 256
+        paused:
+          type: boolean
+          description: Nothing is sent, and replication waits.
       example:
         access_key: AKIAIOSFODNN7EXAMPLE
         secret_key: never shown again
@@ -8016,6 +8027,9 @@ components:
           maxLength: 2000
         enabled:
           type: boolean
+        paused:
+          type: boolean
+          description: Nothing is sent, and events are queued.
       example:
         url: https://events.example.com/new
     Pause:
@@ -8294,6 +8308,9 @@ components:
         access_key:
           type: string
           maxLength: 256
+        paused:
+          type: boolean
+          readOnly: true
         created_at:
           type: string
           format: date-time
@@ -8303,6 +8320,7 @@ components:
       - created_at
       - id
       - name
+      - paused
       - tenant
       - url
       example:
@@ -8312,6 +8330,7 @@ components:
         url: https://s3.example.com
         region: us-east-1
         access_key: AKIAIOSFODNN7EXAMPLE
+        paused: false
         created_at: '2026-01-31T09:30:00Z'
     RemoteChange:
       type: object
@@ -8336,6 +8355,9 @@ components:
         access_key:
           type: string
           maxLength: 256
+        paused:
+          type: boolean
+          description: Nothing is sent, and replication waits.
         created_at:
           type: string
           format: date-time
@@ -8355,6 +8377,7 @@ components:
         url: https://s3.example.com
         region: us-east-1
         access_key: AKIAIOSFODNN7EXAMPLE
+        paused: false
         created_at: '2026-01-31T09:30:00Z'
     RemoteRequest:
       type: object
@@ -9497,6 +9520,9 @@ components:
         enabled:
           type: boolean
           readOnly: true
+        paused:
+          type: boolean
+          readOnly: true
         created_at:
           type: string
           format: date-time
@@ -9506,6 +9532,7 @@ components:
       - enabled
       - id
       - name
+      - paused
       - tenant
       - url
       example:
@@ -9514,6 +9541,7 @@ components:
         name: thumbnails
         url: https://events.example.com/anvil
         enabled: true
+        paused: false
         created_at: '2026-01-31T09:30:00Z'
     WebhookChange:
       type: object
@@ -9534,6 +9562,9 @@ components:
           maxLength: 2000
         enabled:
           type: boolean
+        paused:
+          type: boolean
+          description: Nothing is sent, and events are queued.
         created_at:
           type: string
           format: date-time
@@ -9549,6 +9580,7 @@ components:
         name: thumbnails
         url: https://events.example.com/anvil
         enabled: true
+        paused: false
         created_at: '2026-01-31T09:30:00Z'
     WebhookRequest:
       type: object

@@ -25,13 +25,15 @@ class RemoteSerializer(StrictFields, serializers.ModelSerializer[Remote]):
 
     class Meta:
         model = Remote
-        fields = ["id", "tenant", "name", "url", "region", "access_key", "secret_key", "created_at"]
+        fields = ["id", "tenant", "name", "url", "region", "access_key", "secret_key", "paused", "created_at"]
+        read_only_fields = ["paused"]
         validators: list[Any] = []  # the service answers 409 where the name is taken
 
 
 class RemoteChangeSerializer(RemoteSerializer):
     tenant = serializers.SlugRelatedField[Tenant](slug_field="name", read_only=True)
     region = serializers.CharField(max_length=63)
+    paused = serializers.BooleanField(required=False, help_text="Nothing is sent, and replication waits.")
 
     class Meta(RemoteSerializer.Meta):
         read_only_fields = ["name"]
@@ -43,7 +45,7 @@ class RemoteViewSet(NamedLookup, viewsets.ModelViewSet[Remote]):
     queryset = Remote.objects.select_related("tenant")
     lookup_value_regex = number_or_name()
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
-    filterset_fields: Any = {"tenant__name": ["exact"], "name": ["exact"]}
+    filterset_fields: Any = {"tenant__name": ["exact"], "name": ["exact"], "paused": ["exact"]}
 
     def get_serializer_class(self) -> type[serializers.BaseSerializer[Remote]]:
         return RemoteChangeSerializer if self.action == "partial_update" else RemoteSerializer
@@ -57,11 +59,10 @@ class RemoteViewSet(NamedLookup, viewsets.ModelViewSet[Remote]):
 
     def perform_update(self, serializer: serializers.BaseSerializer[Remote]) -> None:
         assert serializer.instance is not None
+        given = dict(serializer.validated_data)
+        paused = given.pop("paused", None)
         serializer.instance = remotes.update(
-            serializer.instance,
-            serializer.validated_data,
-            key_ring=installed().key_ring,
-            origin=origin_of(self.request),
+            serializer.instance, given, key_ring=installed().key_ring, origin=origin_of(self.request), paused=paused
         )
 
     def perform_destroy(self, instance: Remote) -> None:

@@ -34,18 +34,19 @@ class WebhookSerializer(StrictFields, serializers.ModelSerializer[Webhook]):
 
     class Meta:
         model = Webhook
-        fields = ["id", "tenant", "name", "url", "enabled", "created_at"]
-        read_only_fields = ["enabled"]
+        fields = ["id", "tenant", "name", "url", "enabled", "paused", "created_at"]
+        read_only_fields = ["enabled", "paused"]
         validators: list[Any] = []  # the service answers 409 where the name is taken
 
 
 class WebhookChangeSerializer(StrictFields, serializers.ModelSerializer[Webhook]):
     tenant = serializers.SlugRelatedField[Tenant](slug_field="name", read_only=True)
     url = serializers.CharField(max_length=URL_LIMIT_CHARACTERS, required=False)
+    paused = serializers.BooleanField(required=False, help_text="Nothing is sent, and events are queued.")
 
     class Meta:
         model = Webhook
-        fields = ["id", "tenant", "name", "url", "enabled", "created_at"]
+        fields = ["id", "tenant", "name", "url", "enabled", "paused", "created_at"]
         read_only_fields = ["name"]
 
 
@@ -55,7 +56,7 @@ class WebhookViewSet(NamedLookup, viewsets.ModelViewSet[Webhook]):
     queryset = Webhook.objects.select_related("tenant")
     lookup_value_regex = number_or_name("reset-secret")
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
-    filterset_fields: Any = {"tenant__name": ["exact"], "name": ["exact"], "enabled": ["exact"]}
+    filterset_fields: Any = {"tenant__name": ["exact"], "name": ["exact"], "enabled": ["exact"], "paused": ["exact"]}
 
     def get_serializer_class(self) -> type[serializers.BaseSerializer[Webhook]]:
         return WebhookChangeSerializer if self.action == "partial_update" else WebhookSerializer
@@ -85,7 +86,11 @@ class WebhookViewSet(NamedLookup, viewsets.ModelViewSet[Webhook]):
         assert serializer.instance is not None
         given = serializer.validated_data
         serializer.instance = webhooks.update(
-            serializer.instance, url=given.get("url"), enabled=given.get("enabled"), origin=origin_of(self.request)
+            serializer.instance,
+            url=given.get("url"),
+            enabled=given.get("enabled"),
+            paused=given.get("paused"),
+            origin=origin_of(self.request),
         )
 
     def perform_destroy(self, instance: Webhook) -> None:

@@ -9,6 +9,7 @@ from django.db import IntegrityError, transaction
 from control.models import Remote, Tenant
 from control.naming import validate_name
 from control.services import audit
+from control.services.accounts.pausing import wake_on_commit
 from control.services.accounts.webhooks import validate_url
 from control.services.constraints import broken_constraint
 from control.services.origin import Origin
@@ -19,7 +20,7 @@ REMOTES_PER_TENANT_LIMIT = 100
 DEFAULT_REGION = "us-east-1"
 FIELDS = ("url", "region", "access_key", "secret_key")
 
-_AUDITED = ("name", "url", "region", "access_key", "key_id")
+_AUDITED = ("name", "url", "region", "access_key", "key_id", "paused")
 
 
 def create(tenant: Tenant, name: str, given: Mapping[str, str], *, key_ring: KeyRing, origin: Origin) -> Remote:
@@ -43,14 +44,22 @@ def create(tenant: Tenant, name: str, given: Mapping[str, str], *, key_ring: Key
     return remote
 
 
-def update(remote: Remote, given: Mapping[str, str], *, key_ring: KeyRing, origin: Origin) -> Remote:
-    """Sets those of `FIELDS` that are given; what waits is sent with them. Raises `InvalidArgument`."""
+def update(
+    remote: Remote, given: Mapping[str, str], *, key_ring: KeyRing, origin: Origin, paused: bool | None = None
+) -> Remote:
+    """Set the given `FIELDS`, and `paused` unless it is None. Waiting tasks use the new values.
+
+    Raise `InvalidArgument`.
+    """
     with transaction.atomic():
         row = Remote.objects.select_for_update(of=("self",)).select_related("tenant").filter(pk=remote.pk).first()
         if row is None:
             raise NoSuchResource("remote", str(remote))
         before = audit.snapshot(row, *_AUDITED)
         _take(row, given, key_ring)
+        if row.paused and paused is False:
+            wake_on_commit(row)
+        row.paused = row.paused if paused is None else paused
         row.save()
         _record(origin, "remote.update", row, before=before, after=audit.snapshot(row, *_AUDITED))
     return row

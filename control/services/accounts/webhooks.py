@@ -16,6 +16,7 @@ from control.models.webhook import URL_LIMIT_CHARACTERS
 from control.naming import validate_name
 from control.services import audit
 from control.services.accounts.credentials import new_secret_key
+from control.services.accounts.pausing import wake_on_commit
 from control.services.constraints import broken_constraint
 from control.services.origin import Origin
 from dataplane.crypto.keys import KeyRing
@@ -23,7 +24,7 @@ from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource, Quo
 
 WEBHOOKS_PER_TENANT_LIMIT = 100
 
-_AUDITED = ("name", "url", "enabled", "key_id")
+_AUDITED = ("name", "url", "enabled", "paused", "key_id")
 _UNFIT = re.compile(r"[^\x21-\x7e]")
 
 
@@ -58,8 +59,10 @@ def create(tenant: Tenant, name: str, url: str, *, key_ring: KeyRing, origin: Or
     return IssuedWebhook(webhook, secret)
 
 
-def update(webhook: Webhook, *, origin: Origin, url: str | None = None, enabled: bool | None = None) -> Webhook:
-    """Sets what is given. What waits is sent to the new URL; one that is switched off gets nothing, later neither."""
+def update(
+    webhook: Webhook, *, origin: Origin, url: str | None = None, enabled: bool | None = None, paused: bool | None = None
+) -> Webhook:
+    """Set the given fields. Waiting messages go to the new URL; disabling discards them, and pausing keeps them."""
     if url is not None:
         validate_url(url)
     with transaction.atomic():
@@ -67,9 +70,12 @@ def update(webhook: Webhook, *, origin: Origin, url: str | None = None, enabled:
         before = audit.snapshot(row, *_AUDITED)
         row.url = row.url if url is None else url
         row.enabled = row.enabled if enabled is None else enabled
+        if row.paused and paused is False:
+            wake_on_commit(row)
+        row.paused = row.paused if paused is None else paused
         after = audit.snapshot(row, *_AUDITED)
         if after != before:
-            row.save(update_fields=["url", "enabled"])
+            row.save(update_fields=["url", "enabled", "paused"])
             _record(origin, "webhook.update", row, before=before, after=after)
     return row
 

@@ -119,7 +119,13 @@ RENEW = statement(
     """
 )
 
-GIVE_BACK = statement(f"UPDATE {TASK} SET holder = NULL, due = now(), forgiven = forgiven + 1 WHERE {_HELD}")
+GIVE_BACK = statement(
+    f"""
+    UPDATE {TASK} SET holder = NULL, due = now() + make_interval(secs => %(seconds)s::float8), forgiven = forgiven + 1,
+        last_error = coalesce(%(reason)s::text, last_error)
+    WHERE {_HELD}
+    """
+)
 
 COUNTS = statement(
     f"""
@@ -228,9 +234,11 @@ class TaskRows:
         }
         return await self._pool.execute(FAIL, parameters) > 0
 
-    async def give_back(self, task: ClaimedTask) -> bool:
-        """The task is due at once, as if it had not been claimed. False where it was lost."""
-        return await self._pool.execute(GIVE_BACK, {"id": task.id, "attempts": task.attempts}) > 0
+    async def give_back(self, task: ClaimedTask, reason: str | None = None, seconds: float = 0.0) -> bool:
+        """Make the task due in `seconds`, as if it had not been claimed. Return False if it was lost."""
+        shown = reason and reason.replace("\0", "\\0")
+        parameters = {"id": task.id, "attempts": task.attempts, "reason": shown, "seconds": seconds}
+        return await self._pool.execute(GIVE_BACK, parameters) > 0
 
     async def counts(self) -> list[TaskCount]:
         return [TaskCount(*row) for row in await self._pool.read(COUNTS, {})]

@@ -5,17 +5,21 @@ from __future__ import annotations
 import io
 import json
 from collections.abc import Iterator
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
 from django.core.management import CommandError, call_command
+from django.utils import timezone
 
 from control import deployment
 from control.deployment import Deployment, RegionalSide
 from control.models import AuditEntry, Remote, Tenant
 from control.subscriptions import open_remote, remote_names
 from dataplane.crypto.keys import KeyRing
+from dataplane.metadata.models import TaskRow
+from dataplane.tasks.registry import Postponed
 
 
 @pytest.fixture(autouse=True)
@@ -51,3 +55,19 @@ def test_commands_lead_it_through_its_life(key_ring: KeyRing, tenant: Tenant, tm
     audited = AuditEntry.objects.filter(target="acme/offsite").order_by("pk")
     assert [entry.action for entry in audited] == ["remote.create", "remote.update", "remote.delete"]
     assert not any("s3cr3t" in json.dumps([entry.before, entry.after]) for entry in audited)
+
+
+def test_a_paused_remote_holds_its_tasks_until_it_is_resumed(key_ring: KeyRing, tenant: Tenant, tmp_path: Path) -> None:
+    named, secret = ("--tenant-name", "acme", "--name", "offsite"), tmp_path / "secret"
+    secret.write_text("s3cr3t")
+    run("create", *named, "--url", "https://s3.example.com", "--access-key", "AK", "--secret-key-file", str(secret))
+    assert run("pause", *named)["paused"] is True
+    with pytest.raises(Postponed, match="anvil admin remotes resume offsite --tenant-name acme") as postponed:
+        open_remote(tenant.pk, "offsite", key_ring)
+    later = timezone.now() + timedelta(hours=1)
+    for reason in (str(postponed.value), "another reason"):
+        TaskRow.objects.create(kind="ReplicateObject", payload={}, due=later, last_error=reason)
+
+    assert run("resume", *named)["paused"] is False
+    assert open_remote(tenant.pk, "offsite", key_ring) is not None
+    assert [task.last_error for task in TaskRow.objects.filter(due=later)] == ["another reason"]

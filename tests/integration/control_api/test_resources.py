@@ -190,6 +190,7 @@ def test_webhook_shows_its_secret_once(client: APIClient) -> None:
     path = f"/api/v1/webhooks/{issued['id']}/"
     changed = client.patch(path, {"url": "http://10.0.0.1/", "enabled": False}, format="json").json()
     assert (changed["name"], changed["url"], changed["enabled"]) == ("hook", "http://10.0.0.1/", False)
+    assert [client.patch(path, {"paused": to}, format="json").json()["paused"] for to in (True, False)] == [True, False]
     refused = client.patch(path, {"url": "ftp://10.0.0.1/"}, format="json")
     assert (refused.status_code, "http://" in refused.json()["detail"]) == (400, True)
     assert client.post(f"{path}reset-secret/").json()["secret"] != issued["secret"]
@@ -205,6 +206,7 @@ def test_remotes_never_show_their_secret(client: APIClient) -> None:
     path = "/api/v1/remotes/acme/offsite/"
     changed = client.patch(path, {"region": "eu", "secret_key": "other"}, format="json").json()
     assert (changed["region"], changed["access_key"], "secret_key" in changed) == ("eu", "AK", False)
+    assert [client.patch(path, {"paused": to}, format="json").json()["paused"] for to in (True, False)] == [True, False]
     assert client.patch(path, {"url": "s3.example.com"}, format="json").status_code == 400
     assert client.delete(path).status_code == 204
 

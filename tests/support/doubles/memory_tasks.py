@@ -100,12 +100,13 @@ class MemoryTaskQueue:
             self.tasks[each].due = self.clock.seconds + lease_seconds
         return held
 
-    async def give_back(self, task: Claimed) -> bool:
+    async def give_back(self, task: Claimed, reason: str | None = None, seconds: float = 0.0) -> bool:
         self._answer()
         if not self._holds(task):
             return False
         row = self.tasks[task.id]
-        row.running, row.due, row.forgiven = False, self.clock.seconds, row.forgiven + 1
+        row.running, row.due, row.forgiven = False, self.clock.seconds + seconds, row.forgiven + 1
+        row.last_error = reason or row.last_error
         return True
 
     def steal(self, task: MemoryTask) -> None:

@@ -120,6 +120,8 @@ async def test_a_task_that_is_given_back_is_due_and_unspent(queue: TaskRows, reg
     [again] = await queue.claim("A", 1, 60)
     assert (again.attempts, again.tries) == (2, 1)
     assert not await queue.give_back(task)
+    assert await queue.give_back(again, "it has to wait", 60)
+    assert await queue.claim("A", 1, 60) == []
 
 
 @pytest.mark.parametrize(("tries", "wait_seconds"), [(1, 0), (2, 2), (3, 6), (4, 14), (12, 3600), (1000, 3600)])

@@ -86,7 +86,7 @@ async def test_a_failed_task_waits_and_comes_back() -> None:
     assert attempts == 2
 
 
-async def test_a_postponed_task_waits_as_long_as_it_says() -> None:
+async def test_a_postponed_task_waits_as_long_as_it_says_and_loses_no_attempt() -> None:
     queue, attempts = MemoryTaskQueue(), 0
 
     async def run(_payload: Payload) -> None:
@@ -96,7 +96,7 @@ async def test_a_postponed_task_waits_as_long_as_it_says() -> None:
             raise Postponed("a backup reads it", 60.0)
 
     task = queue.add("Kind")
-    async with working(queue, TaskKind("Kind", run)):
+    async with working(queue, TaskKind("Kind", run, retry=RetryPolicy(max_attempts=1))):
         await until(lambda: bool(task.last_error))
         assert (task.last_error, task.due) == ("a backup reads it", queue.clock.seconds + 60.0)
         queue.clock.seconds += 60.0

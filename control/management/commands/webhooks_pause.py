@@ -1,0 +1,24 @@
+"""Pauses a webhook without losing its events."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser
+from typing import Any
+
+from control.management.arguments import add_webhook, webhook_of
+from control.management.output import ControlCommand
+
+
+class Command(ControlCommand):
+    help = "Pause a webhook; its events are queued until it is resumed."
+    changes_things = True
+
+    def arguments(self, parser: ArgumentParser) -> None:
+        add_webhook(parser)
+
+    def run(self, **options: Any) -> None:
+        from control.management.rows import webhook_row
+        from control.services.accounts import webhooks
+
+        changed = webhooks.update(webhook_of(options), paused=True, origin=self.origin(options))
+        self.show(webhook_row(changed))

@@ -1,0 +1,22 @@
+"""Remotes and webhooks can be paused."""
+
+from django.db import migrations, models
+
+
+class Migration(migrations.Migration):
+    dependencies = [
+        ("control", "0020_store_faults"),
+    ]
+
+    operations = [
+        migrations.AddField(
+            model_name="remote",
+            name="paused",
+            field=models.BooleanField(db_default=False, default=False),
+        ),
+        migrations.AddField(
+            model_name="webhook",
+            name="paused",
+            field=models.BooleanField(db_default=False, default=False),
+        ),
+    ]

@@ -1,0 +1,40 @@
+"""Holds the tasks of a paused remote or webhook in the queue, and wakes them when it is resumed."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from django.db import transaction
+from django.db.models.functions import Now
+
+from control.models import Remote, Webhook
+from dataplane.metadata.models import TaskRow
+from dataplane.tasks.registry import Postponed
+
+RECHECK_SECONDS: Final = 300.0
+"""How often a waiting task checks the flag. Resuming wakes only the tasks of the region in which it is done."""
+
+
+def resume_command(destination: Remote | Webhook) -> str:
+    """Return the command that resumes the destination."""
+    return f"anvil admin {_noun(destination)}s resume {destination.name} --tenant-name {destination.tenant.name}"
+
+
+def postpone_if_paused(destination: Remote | Webhook) -> None:
+    """Raise `Postponed` if the destination is paused."""
+    if destination.paused:
+        raise Postponed(_reason(destination), RECHECK_SECONDS)
+
+
+def wake_on_commit(destination: Remote | Webhook) -> None:
+    """Make the tasks that wait for the destination due once the current transaction has committed."""
+    waiting = TaskRow.objects.filter(dead=False, holder=None, last_error=_reason(destination))
+    transaction.on_commit(lambda: waiting.update(due=Now()), robust=True)
+
+
+def _reason(destination: Remote | Webhook) -> str:
+    return f"The {_noun(destination)} {destination} is paused. Resume it with `{resume_command(destination)}`."
+
+
+def _noun(destination: Remote | Webhook) -> str:
+    return "remote" if isinstance(destination, Remote) else "webhook"
