@@ -140,7 +140,7 @@ def request_scope(stream: Stream, client: Any, server: Any, state: Message, root
         "asgi": {"version": "3.0", "spec_version": "2.4"},
         "http_version": "2",
         "method": head.method,
-        "scheme": head.scheme,
+        "scheme": stream.scheme,
         "path": root_path + path.decode("utf-8", "replace"),
         "raw_path": root_path.encode() + head.raw_path,
         "query_string": head.query,

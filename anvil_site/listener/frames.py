@@ -156,7 +156,7 @@ class FrameSplitter:
         self._block_stream = 0 if flags & END_HEADERS else stream
         self._block_bytes += length
         limits = self._limits
-        if self._block_bytes > limits.header_bytes or self._continuations > limits.max_continuations:
+        if self._block_bytes > limits.header_block_bytes or self._continuations > limits.max_continuations:
             raise FrameError(
                 ErrorCodes.ENHANCE_YOUR_CALM,
                 f"a header block of {self._block_bytes} bytes in {self._continuations + 1} frames",

@@ -27,8 +27,8 @@ logger = logging.getLogger(__name__)
 
 STATUS_SECONDS = 5.0
 """How long a status may take when a write has failed; on a unix socket it is there already or never comes."""
-NO_REQUEST_SECONDS = 5.0
-"""How long a call without any message may stay unanswered: grpc.aio leaves a unary one open for ever."""
+_HEALTH_SERVICE = b"/grpc.health.v1.Health/"
+"""Its methods take one message. We enforce that here, because grpc.aio leaves a call without one open for ever."""
 _END_OF_REPLIES: Any = grpc.aio.EOF  # type: ignore[attr-defined]
 _WATCHES = frozenset(
     {
@@ -115,7 +115,7 @@ class _Call:
         identity: Any = None
         method: Any = channel.stream_stream(head.raw_path.decode("latin-1"), identity, identity)
         self._call: Any = method(
-            metadata=grpc_wire.call_metadata(head.all_headers, stream.client_address, head.scheme),
+            metadata=grpc_wire.call_metadata(head.all_headers, stream.client_address, stream.scheme),
             timeout=grpc_wire.find_timeout(head.headers),
         )
 
@@ -136,18 +136,14 @@ class _Call:
 
     async def _move_requests(self) -> None:
         stream, call = self._stream, self._call
-        is_empty = True
         try:
             await call.wait_for_connection()
             with contextlib.closing(RequestMessages(stream, self._limits, self._partial)) as messages:
+                if stream.head.raw_path.startswith(_HEALTH_SERVICE):
+                    await self._forward(await messages.single())
                 while (message := await messages.next()) is not None:
-                    # Not `call.write()`: where the server has answered before it has read everything, that replaces
-                    # the server's status by INTERNAL (https://github.com/grpc/grpc/issues/36066).
-                    await call._cython_call.send_serialized_message(bytes(grpc_wire.whole(message)))
-                    is_empty = False
+                    await self._forward(message)
             await call.done_writing()
-            if is_empty:
-                await self._expect_reply()
             await stream.wait_gone()
         except grpc_wire.GrpcRefusal as refusal:
             self.refuse(refusal)
@@ -159,12 +155,10 @@ class _Call:
             if stream.gone:
                 call.cancel()
 
-    async def _expect_reply(self) -> None:
-        """The caller sent no message. Where one was needed nobody will ever answer."""
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._stream.wait_gone(), NO_REQUEST_SECONDS)
-        if not self._stream.gone and not self._stream.reply_begun:
-            raise grpc_wire.GrpcRefusal(grpc_wire.INTERNAL, "the call ended without a message")
+    async def _forward(self, message: grpc_wire.Message) -> None:
+        # Not `call.write()`: where the server has answered before it has read everything, that replaces
+        # the server's status by INTERNAL (https://github.com/grpc/grpc/issues/36066).
+        await self._call._cython_call.send_serialized_message(bytes(grpc_wire.whole(message)))
 
     async def _expect_status(self) -> None:
         """A request could not be sent, so the call is over; the replies' side tells how, once the status is here."""

@@ -180,7 +180,7 @@ def known_method(head: RequestHead) -> Method | None:
 
 def method_of(stream: Stream, handler: Any) -> Method:
     head = stream.head
-    metadata = tuple(grpc_wire.call_metadata(head.headers, stream.client_address, head.scheme))
+    metadata = tuple(grpc_wire.call_metadata(head.headers, stream.client_address, stream.scheme))
     method = head.kept[_METHOD] = Method(
         behaviour=handler.unary_unary or handler.unary_stream or handler.stream_unary or handler.stream_stream,
         decode=handler.request_deserializer,
@@ -288,9 +288,7 @@ class DirectCall:
 
     async def _request(self) -> Any:
         """Of a method that takes one."""
-        message, decode = await self._messages.next(), self._method.decode
-        if message is None:
-            raise grpc_wire.GrpcRefusal(grpc_wire.INTERNAL, "the call ended without a message")
+        message, decode = await self._messages.single(), self._method.decode
         return message if decode is None else decode(message)
 
     async def _send_all(self, replies: AsyncGenerator[Any, None]) -> None:

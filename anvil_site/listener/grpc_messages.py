@@ -51,7 +51,8 @@ class RequestMessages:
             if reader is None:
                 if len(pieces) == 1 and (only := grpc_wire.only_message(pieces[0], self._limit_bytes)) is not None:
                     return only
-                reader = self._reader = grpc_wire.MessageReader(self._limit_bytes)
+                declared = grpc_wire.declares_compression(self._stream.head.headers)
+                reader = self._reader = grpc_wire.MessageReader(self._limit_bytes, compression_declared=declared)
             for piece in pieces:
                 self._ready += reader.feed(piece)
             self._ready.reverse()
@@ -60,6 +61,25 @@ class RequestMessages:
                 self._partial.change(change)
         message = self._ready.pop()
         return message if self._in_pieces else grpc_wire.whole(message)
+
+    async def single(self) -> grpc_wire.Message:
+        """Return the request of a method that takes exactly one message, once the client has ended its stream."""
+        message = await self.next()
+        if message is None:
+            raise grpc_wire.GrpcRefusal(grpc_wire.UNIMPLEMENTED, "this method takes one message, but none was sent")
+        if self._stream.at_end and not self._ready and not self._held_bytes:
+            return message
+        # The client decides how long this takes, so the message counts against the shared memory limit meanwhile.
+        size = sum(map(len, message)) if isinstance(message, tuple) else len(message)
+        try:
+            self._partial.change(size)
+            if await self.next() is not None:
+                raise grpc_wire.GrpcRefusal(
+                    grpc_wire.UNIMPLEMENTED, "this method takes one message, but more were sent"
+                )
+        finally:
+            self._partial.change(-size)
+        return message
 
     def close(self) -> None:
         if self._held_bytes:

@@ -70,6 +70,10 @@ def find_timeout(headers: Headers) -> float | None:
     return None if value is None else timeout_seconds(value)
 
 
+def declares_compression(headers: Headers) -> bool:
+    return any(name == b"grpc-encoding" and value != b"identity" for name, value in headers)
+
+
 _KEPT_NAME_BYTES = 64
 
 
@@ -174,8 +178,9 @@ def only_message(body: memoryview | bytearray, limit_bytes: int) -> bytes | memo
 class MessageReader:
     """Cuts a request body into messages, one after the other, each at most `limit_bytes`."""
 
-    def __init__(self, limit_bytes: int) -> None:
+    def __init__(self, limit_bytes: int, *, compression_declared: bool = False) -> None:
         self._limit_bytes = limit_bytes
+        self._compression_declared = compression_declared
         self._held: list[memoryview | bytearray] = []
         self._size = 0
         """Of what is held."""
@@ -200,7 +205,7 @@ class MessageReader:
         position, end = 0, len(view)
         while end - position >= PREFIX_BYTES:
             if view[position]:
-                raise GrpcRefusal(UNIMPLEMENTED, "compressed messages are not supported; use the identity encoding")
+                raise self._flag_error(view[position])
             length = int.from_bytes(view[position + 1 : position + PREFIX_BYTES])
             if length > self._limit_bytes:
                 raise GrpcRefusal(
@@ -218,6 +223,14 @@ class MessageReader:
         if position < end:
             self._hold(view[position:])
         return messages
+
+    def _flag_error(self, flag: int) -> GrpcRefusal:
+        """Return the status that gRPC's compression specification gives a message with this flag."""
+        if flag != 1:
+            return GrpcRefusal(INTERNAL, f"the compressed flag of a message is {flag}; it must be 0 or 1")
+        if self._compression_declared:
+            return GrpcRefusal(UNIMPLEMENTED, "compressed messages are not supported; use the identity encoding")
+        return GrpcRefusal(INTERNAL, "a message has the compressed flag, but grpc-encoding names no compression")
 
     def _held_message(self) -> tuple[memoryview, ...]:
         """That at the beginning of what is held, which is complete, and whose length was checked."""

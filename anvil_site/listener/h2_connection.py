@@ -42,7 +42,14 @@ from anvil_site.listener.header_decoder import HeaderDecoder
 from anvil_site.listener.inbox import StreamWindow
 from anvil_site.listener.limits import MIB, Limits
 from anvil_site.listener.literal_encoder import LiteralEncoder
-from anvil_site.listener.request_head import REQUEST_ID, Headers, MalformedRequest, RequestHead, parse_request_head
+from anvil_site.listener.request_head import (
+    REQUEST_ID,
+    Headers,
+    MalformedRequest,
+    RequestHead,
+    oversized,
+    parse_request_head,
+)
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 """What every HTTP/2 client sends first (RFC 9113, 3.4)."""
@@ -136,7 +143,8 @@ class ServerConnection:
 
     def __init__(self, limits: Limits) -> None:
         self._encoder = LiteralEncoder()
-        self._decoder = HeaderDecoder(limits.header_bytes)
+        self._limits = limits
+        self._decoder = HeaderDecoder(limits.header_block_bytes)
         self._first_window = min(limits.unasked_bytes, limits.stream_window_bytes)
         self._advertised = {
             INITIAL_WINDOW_SIZE: self._first_window,
@@ -296,11 +304,9 @@ class ServerConnection:
                 return LateHeaders()
             self.check_not_idle(stream_id)
             raise FrameError(ErrorCodes.STREAM_CLOSED, f"HEADERS on stream {stream_id}, which is over")
-        if not stream.receiving:
-            self.reset(stream_id, ErrorCodes.STREAM_CLOSED)
+        if not stream.receiving or not ended:  # Trailers must end the request (RFC 9113, 8.1).
+            self.reset(stream_id, ErrorCodes.PROTOCOL_ERROR if stream.receiving else ErrorCodes.STREAM_CLOSED)
             return StreamReset(stream_id)
-        if not ended:
-            raise FrameError(ErrorCodes.PROTOCOL_ERROR, f"trailers that do not end stream {stream_id}")
         self.data_ends(stream_id)
         return TrailersReceived(stream_id, headers)
 
@@ -321,6 +327,9 @@ class ServerConnection:
             head = parse_request_head(headers[:-1] if request_id else headers)
         except MalformedRequest as error:
             return error
+        limits = self._limits
+        if decoder.list_bytes > limits.header_bytes or len(head.headers) + bool(request_id) > limits.header_count:
+            return oversized(head, limits)
         if self._heads_table == decoder.table_changes:
             if len(heads) >= HEADS_REMEMBERED:
                 heads.clear()

@@ -111,6 +111,8 @@ class HeaderDecoder(Decoder):
 
     table_changes = 0
     """While this stays the same, so do the headers that a block of bytes stands for."""
+    list_bytes = 0
+    """The size of the last decoded header list, as SETTINGS_MAX_HEADER_LIST_SIZE counts it."""
 
     def decode(self, data: bytes, raw: bool = True) -> list[tuple[bytes, bytes]]:  # type: ignore[override]
         try:
@@ -153,4 +155,5 @@ class HeaderDecoder(Decoder):
             if left_bytes < 0:
                 raise OversizedHeaderListError(f"a header list of more than {self.max_header_list_size} bytes")
         self._assert_valid_table_size()
+        self.list_bytes = self.max_header_list_size - left_bytes
         return headers

@@ -17,9 +17,10 @@ from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol
 from uvicorn.server import ServerState
 
 from anvil_site.listener.census import Census
-from anvil_site.listener.cutting import cut
+from anvil_site.listener.cutting import cut, was_reset
 from anvil_site.listener.http1_cycle import Http1Cycle
 from anvil_site.listener.limits import Limits
+from anvil_site.listener.request_head import is_valid_host
 from anvil_site.listener.upgrades import SWITCHING, Successor, Upgrade
 
 logger = logging.getLogger(__name__)
@@ -73,6 +74,12 @@ class Http1Protocol(HttpToolsProtocol):
         self._head_since: float | None = None
         self._head_bytes = 0
         self._host_count = 0
+        self._valid_host = b""
+        """The Host of the previous request, which need not be validated again."""
+        self._chunked = False
+        """Whether the current request has a chunked body that has not ended yet."""
+        self._framing_bytes = 0
+        """Bytes of chunk extensions and trailers received since the last byte of the body."""
         self._most_headers, self._most_head_bytes = limits.header_count, limits.header_bytes
         self._body_length = self._body_bytes = 0
         """What was announced of a body, and what came of it."""
@@ -98,6 +105,28 @@ class Http1Protocol(HttpToolsProtocol):
             cycle.disconnected = True
         self.pipeline.clear()
         super().connection_lost(exc)
+
+    def eof_received(self) -> bool:  # type: ignore[override]
+        """Return whether to keep the connection open: requests that arrived whole are still answered."""
+        cycle = self.cycle
+        if cycle is None or cycle.response_complete or (cycle.more_body and not self.pipeline):
+            return False
+        self._head_since = None
+        cycle.keep_alive = False
+        cycle.disconnected = cycle.more_body
+        self.loop.call_later(self.limits.half_close_seconds, self._check_client)
+        return True
+
+    def _check_client(self) -> None:
+        """End the request if the client has gone. A close looks like a half-close until we send something."""
+        if self.transport.is_closing():
+            return
+        if was_reset(self.transport):
+            self.transport.abort()
+            return
+        if self.cycle is not None and not self.pipeline:
+            self.cycle.probe()
+        self.loop.call_later(self.limits.half_close_seconds, self._check_client)
 
     def shutdown(self) -> None:
         """uvicorn's graceful stop. The next reply says that the connection closes; without one it does so soon."""
@@ -161,8 +190,11 @@ class Http1Protocol(HttpToolsProtocol):
     def _feed(self, data: bytes) -> bytes:
         """Parses; returns what the parser left over, which is something only behind an `Upgrade`."""
         in_head = self._head_since is not None
+        cycle, body_bytes = self.cycle, self._body_bytes
         try:
             self.parser.feed_data(data)
+            if self._chunked and self.cycle is cycle and self._head_since is None:
+                self._count_framing(len(data) if self._body_bytes == body_bytes else 0)
             if in_head and self._head_since is not None:
                 self._count_head_bytes(len(data))
             if self._head_since is None and self._body_length - self._body_bytes >= RAW_BODY_BYTES:
@@ -184,6 +216,12 @@ class Http1Protocol(HttpToolsProtocol):
                 self._refuse(400, "This is not a well-formed HTTP/1.1 request.")
         return b""
 
+    def _count_framing(self, count: int) -> None:
+        """Bound what the parser buffers between chunks. A count of 0 means that the body has advanced."""
+        self._framing_bytes = self._framing_bytes + count if count else 0
+        if self._framing_bytes > self._most_head_bytes:
+            raise _Refusal(431, f"Trailers and chunk extensions may have at most {self._most_head_bytes} bytes.")
+
     def _hand_over(self, successor: Successor, received: bytes) -> None:
         """The connection speaks another protocol from here on."""
         self._census.left("http1")
@@ -198,9 +236,8 @@ class Http1Protocol(HttpToolsProtocol):
     def _after_upgrade(self) -> None:
         """`Upgrade` is not served and so, by RFC 9110 7.8, ignored; but llhttp stops there and has skipped the body."""
         self.parser = httptools.HttpRequestParser(self)
-        chunked = any(name == b"transfer-encoding" for name, _ in self.headers)
         length = next((value for name, value in self.headers if name == b"content-length"), b"0")
-        if chunked or not length.isdigit():
+        if self._chunked or not length.isdigit():
             self._refuse(501, "A chunked body together with an Upgrade header is not served.")
             return
         self._raw_body_left = int(length)
@@ -209,7 +246,7 @@ class Http1Protocol(HttpToolsProtocol):
 
     def _take_body(self) -> None:
         """The rest of a long body needs no parser, which would copy every byte of it."""
-        if not any(name == b"transfer-encoding" for name, _ in self.headers):
+        if not self._chunked:
             self.parser = httptools.HttpRequestParser(self)
             self._raw_body_left = self._body_length - self._body_bytes
 
@@ -257,17 +294,20 @@ class Http1Protocol(HttpToolsProtocol):
         self.headers = []
         self.expect_100_continue = False
         self._head_since = self.loop.time()
-        self._head_bytes = self._host_count = self._body_length = self._body_bytes = 0
+        self._head_bytes = self._host_count = self._body_length = self._body_bytes = self._framing_bytes = 0
 
     def on_url(self, url: bytes) -> None:
         self.url += url
 
     def on_header(self, name: bytes, value: bytes) -> None:
+        if self._head_since is None:
+            return  # A trailer must not be merged into the headers (RFC 9112, 7.1.2), and nothing here reads one.
         name = name.lower()
         self._head_bytes += len(name) + len(value) + 4
         if self._head_bytes + len(self.url) > self._most_head_bytes:
             self._count_head_bytes(0)
         if name in _HEEDED:
+            value = value.rstrip(b" \t")  # The parser strips only the leading white space.
             self._heed(name, value.lower())
         headers = self.headers
         headers.append((name, value))
@@ -277,11 +317,16 @@ class Http1Protocol(HttpToolsProtocol):
     def _heed(self, name: bytes, value: bytes) -> None:
         if name == b"host":
             self._host_count += 1
+            if value != self._valid_host and not is_valid_host(value):
+                raise _Refusal(400, "The Host header must be a host name or address with an optional port.")
+            self._valid_host = value
         elif name == b"content-length":
             self._body_length = int(value) if value.isdigit() and len(value) < 20 else 0
         elif name == b"expect":
             self.expect_100_continue = self.expect_100_continue or value == b"100-continue"
-        elif value != b"chunked":
+        elif value == b"chunked":
+            self._chunked = True
+        else:
             # The parser takes `gzip, chunked` too, and what is still zipped would be stored as the object.
             raise _Refusal(501, "The only transfer coding served is chunked.")
 
@@ -297,6 +342,8 @@ class Http1Protocol(HttpToolsProtocol):
         version = self.parser.get_http_version()
         if self._host_count != 1 and (self._host_count or version != "1.0"):
             raise _Refusal(400, f"A request needs exactly one Host header, this one has {self._host_count}.")
+        if self._chunked and version != "1.1":
+            raise _Refusal(400, f"HTTP/{version} has no Transfer-Encoding. Send Content-Length, or use HTTP/1.1.")
         if method == "CONNECT":
             raise _Refusal(405, "This server is not a proxy.")
         if len(self.url) > self.limits.header_bytes:
@@ -370,6 +417,7 @@ class Http1Protocol(HttpToolsProtocol):
             self._finish_body()
 
     def _finish_body(self) -> None:
+        self._chunked = False
         cycle = self.cycle
         if cycle is None:
             return

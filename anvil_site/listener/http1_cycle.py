@@ -48,6 +48,7 @@ class Http1Cycle(RequestResponseCycle):
         self._end_delivered = False
         self._head = b""
         self._without_body = False
+        self._probed = False
 
     # -- request -------------------------------------------------------------------------------------------------
 
@@ -89,6 +90,15 @@ class Http1Cycle(RequestResponseCycle):
         self.buffered_bytes = 0
 
     # -- reply ---------------------------------------------------------------------------------------------------
+
+    def probe(self) -> None:
+        """Send the first byte of the response early, at most once. It is the same for every status.
+
+        A client that has closed its socket answers with a reset. One that has only half-closed it keeps waiting.
+        """
+        if not self.response_started and not self._probed:
+            self._probed, self.waiting_for_100_continue = True, False
+            self.transport.write(b"H")
 
     async def run_asgi(self, app: ASGI3Application) -> None:
         try:
@@ -176,7 +186,7 @@ class Http1Cycle(RequestResponseCycle):
         head = b"\r\n".join(lines)
         if head.count(b"\n") != len(lines) - 1 or head.count(b"\r") != len(lines) - 1 or b"\0" in head:
             raise RuntimeError("a reply header holds CR, LF or NUL")
-        self._head = head + b"\r\n\r\n"
+        self._head = (head[1:] if self._probed else head) + b"\r\n\r\n"
         self.response_started = True
 
     def _body(self, body: bytes, more_body: bool) -> None:

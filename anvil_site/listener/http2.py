@@ -14,7 +14,7 @@ from typing import Any, Protocol
 from h2.errors import ErrorCodes
 from uvicorn.config import Config
 from uvicorn.protocols.http.flow_control import service_unavailable
-from uvicorn.protocols.utils import get_local_addr, get_remote_addr
+from uvicorn.protocols.utils import get_local_addr, get_remote_addr, is_ssl
 from uvicorn.server import ServerState
 
 from anvil_site.listener.asgi_exchange import AsgiApp, AsgiExchange, request_scope
@@ -35,6 +35,7 @@ from anvil_site.listener.frames import (
     WINDOW_UPDATE,
     FrameSplitter,
 )
+from anvil_site.listener.grpc_wire import RESOURCE_EXHAUSTED, status_trailers
 from anvil_site.listener.h2_connection import (
     LAST_STREAM_UNKNOWN,
     Event,
@@ -48,7 +49,7 @@ from anvil_site.listener.h2_connection import (
 )
 from anvil_site.listener.limits import Limits
 from anvil_site.listener.outlet import Outlet
-from anvil_site.listener.request_head import MalformedRequest, check_trailers
+from anvil_site.listener.request_head import MalformedRequest, OversizedRequest, check_trailers
 from anvil_site.listener.streams import Stream
 
 logger = logging.getLogger(__name__)
@@ -88,6 +89,7 @@ class Http2Protocol(asyncio.Protocol):
         self.now = self.loop.time
         self.connection = ServerConnection(limits)
         self.outlet: Outlet
+        self.scheme = "http"
         self._config = config
         self._app: AsgiApp = config.loaded_app
         self._state = server_state
@@ -128,6 +130,7 @@ class Http2Protocol(asyncio.Protocol):
         self._census.joined("http2")
         self._state.connections.add(self)  # type: ignore[arg-type]
         self._client, self._server = get_remote_addr(transport), get_local_addr(transport)
+        self.scheme = "https" if is_ssl(transport) else "http"
         transport.set_write_buffer_limits(high=self.limits.write_buffer_bytes)
         self.outlet = Outlet(transport, self.connection, self.loop, self.limits)
         self._tick_timer = self.loop.call_at(self.limits.next_tick(self.loop.time()), self._tick)
@@ -358,7 +361,10 @@ class Http2Protocol(asyncio.Protocol):
             head = MalformedRequest(f"content-length {head.content_length} and no body")
         if isinstance(head, MalformedRequest):
             logger.info("malformed request: %s", head, extra={"peer": self._client})
-            self._refuse(stream_id, ErrorCodes.PROTOCOL_ERROR)
+            if isinstance(head, OversizedRequest):
+                self._refuse_oversized(stream_id, head)
+            else:
+                self._refuse(stream_id, ErrorCodes.PROTOCOL_ERROR)
             return
         stream = self._streams[stream_id] = Stream(self, stream_id, head)
         self._census.streams += 1
@@ -377,6 +383,18 @@ class Http2Protocol(asyncio.Protocol):
         self._floods.reset(self._received_at, "streams that had to be refused")
         self._census.refused("streams" if code == ErrorCodes.REFUSED_STREAM else "malformed")
         self.connection.reset(stream_id, code)
+
+    def _refuse_oversized(self, stream_id: int, error: OversizedRequest) -> None:
+        """Send the error response, then tell the client to stop sending the body (RFC 9113, 8.1 and 10.5.1)."""
+        self._floods.reset(self._received_at, "streams that had to be refused")
+        self._census.refused("too-large")
+        if error.is_grpc:
+            status = status_trailers(RESOURCE_EXHAUSTED, str(error))
+            block = [(b":status", b"200"), (b"content-type", b"application/grpc"), *status]
+        else:
+            block = [(b":status", b"%d" % error.status), (b"content-length", b"0")]
+        self.connection.send_block(stream_id, block, end=True)
+        self.connection.reset(stream_id, ErrorCodes.NO_ERROR)
 
     async def _run(self, stream: Stream) -> None:
         try:

@@ -52,6 +52,8 @@ class Limits:
     """After an answer that came before the whole body: so much of the rest is read and dropped, so that the client
     gets to see the answer instead of a reset."""
     linger_seconds: float = 2.0
+    half_close_seconds: float = 1.0
+    """How often to check that a client which has closed its sending side is still waiting for the response."""
 
     last_request_seconds: float = 1.0
     """Graceful shutdown: how long an idle connection stays open. A client that uses it all the time has its next
@@ -103,6 +105,15 @@ class Limits:
     """The same of calls that last for as long as their callers like."""
     grpc_partial_bytes: int = 32 * MIB
     """Messages of which the end is still missing, of all calls together."""
+
+    @property
+    def header_block_bytes(self) -> int:
+        """The largest HTTP/2 header block that is decoded, before and after decompression.
+
+        A block above `header_bytes` must still be decoded to keep the connection's HPACK table in step, so that only
+        its own request fails. A block above this limit ends the connection.
+        """
+        return 4 * self.header_bytes
 
     def tick_seconds(self) -> float:
         """How often a connection looks at its clocks: fine enough that no limit is overrun by more than half."""

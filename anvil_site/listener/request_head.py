@@ -12,6 +12,11 @@ from typing import Any, Final, NamedTuple
 
 from hpack.table import HeaderTable
 
+from anvil_site.listener.grpc_wire import is_call
+from anvil_site.listener.limits import Limits
+
+is_valid_host = re.compile(rb"(?:\[[\w.~%:-]+\]|[\w.~%!$&'()*+,;=-]*)(?::[0-9]*)?").fullmatch
+"""Match `uri-host [ ":" port ]` (RFC 9110, 7.2)."""
 _TOKEN = re.compile(rb"[!#$%&'*+\-.^_`|~0-9a-z]+").fullmatch
 _METHOD = re.compile(rb"[!#$%&'*+\-.^_`|~0-9A-Za-z]+").fullmatch
 _FORBIDDEN_BYTES = re.compile(rb"[\0\r\n]").search
@@ -30,11 +35,22 @@ class MalformedRequest(ValueError):
     """The stream is to be reset with PROTOCOL_ERROR."""
 
 
+class OversizedRequest(MalformedRequest):
+    """The head exceeds a limit. The stream gets an error response instead of a reset."""
+
+    def __init__(self, message: str, status: int, *, is_grpc: bool) -> None:
+        super().__init__(message)
+        self.status = status
+        self.is_grpc = is_grpc
+
+
 class RequestHead(NamedTuple):
-    """`headers` begins with `host` and holds no pseudo header; `raw_path` has no query and is not decoded."""
+    """`headers` begins with `host` and holds no pseudo header; `raw_path` has no query and is not decoded.
+
+    `:scheme` is left out on purpose: the client chooses it, so it is no evidence of TLS.
+    """
 
     method: str
-    scheme: str
     raw_path: bytes
     query: bytes
     headers: Headers
@@ -69,18 +85,28 @@ def parse_request_head(block: Sequence[tuple[bytes, bytes]]) -> RequestHead:
     if host is None:
         headers.insert(0, (b"host", authority or b""))
     raw_path, _, query = target.partition(b"?")
+    content_type = special.get(b"content-type", b"")
+    # gRPC clients put their whole target, such as a list of addresses, into :authority. No service reads it.
+    if not is_valid_host(host or authority or b"") and not is_call(method.decode("ascii"), query, content_type):
+        raise MalformedRequest(f"{host or authority!r} is not a valid host")
     length = special.get(b"content-length")
     return RequestHead(
         method=method.decode("ascii"),
-        scheme=scheme.decode("latin-1"),
         raw_path=raw_path,
         query=query,
         headers=headers,
         content_length=None if length is None else int(length),
         expects_continue=special.get(b"expect", b"").lower() == b"100-continue",
-        content_type=special.get(b"content-type", b""),
+        content_type=content_type,
         kept={},
     )
+
+
+def oversized(head: RequestHead, limits: Limits) -> OversizedRequest:
+    """Return the error for a head that exceeds the limit on its size or on the number of headers."""
+    message = f"The head of a request may have at most {limits.header_bytes} bytes and {limits.header_count} headers."
+    status = 414 if len(head.raw_path) + len(head.query) > limits.header_bytes else 431
+    return OversizedRequest(message, status, is_grpc=is_call(head.method, head.query, head.content_type))
 
 
 def check_trailers(block: Sequence[tuple[bytes, bytes]]) -> None:

@@ -63,6 +63,11 @@ class Stream:
     def client_address(self) -> str:
         return self._owner.client_address
 
+    @property
+    def scheme(self) -> str:
+        """The scheme of the connection, whatever the request's `:scheme` claims."""
+        return self._owner.scheme
+
     # -- request -------------------------------------------------------------------------------------------------
 
     def data(self, piece: memoryview) -> None:

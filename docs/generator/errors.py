@@ -61,14 +61,16 @@ MALFORMED: Final = (
     ("key with NUL, broken percent-encoding or invalid UTF-8", "400 InvalidURI"),
     ("key below `_anvil/`, in any spelling", "403 UnauthorizedReservedNamespace"),
     (
-        "request smuggling: Content-Length with chunked encoding, two lengths or hosts, control characters",
+        "request smuggling: Content-Length with chunked encoding, two lengths or hosts, an invalid Host, control "
+        "characters, Transfer-Encoding in HTTP/1.0",
         "400, and the connection is closed",
     ),
     (
         "HTTP/2 rapid reset, floods of CONTINUATION, SETTINGS, PING or empty frames, header bombs",
         "GOAWAY with ENHANCE_YOUR_CALM",
     ),
-    ("malformed HTTP/2 request; gRPC message", "its stream is reset; INTERNAL, INVALID_ARGUMENT"),
+    ("malformed HTTP/2 request or trailers; gRPC message", "its stream is reset; INTERNAL, INVALID_ARGUMENT"),
+    ("no message or several for a gRPC method that takes one; a compressed message", "UNIMPLEMENTED"),
 )
 """What `tests/integration/hostile` sends, and the answer."""
 

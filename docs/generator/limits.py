@@ -195,10 +195,12 @@ def _connections() -> Rows:
         (
             "request head; of an S3 request",
             f"{_size(LISTENER.header_bytes)} and {LISTENER.header_count} headers; {_size(S3.max_header_bytes)}",
-            "414, 431; 400 RequestHeaderSectionTooLarge",
+            "414, 431 (gRPC: RESOURCE_EXHAUSTED); 400 RequestHeaderSectionTooLarge",
         ),
+        ("trailers of an HTTP/1.1 request, which are ignored", _size(LISTENER.header_bytes), "431"),
+        ("HTTP/2 header block", _size(LISTENER.header_block_bytes), "the connection ends (GOAWAY, code 11)"),
         ("query parameters", str(S3.max_query_parameters), "400"),
-        ("resets, control frames and header blocks on HTTP/2", "a rate", "the connection ends (GOAWAY, code 11)"),
+        ("resets, control frames and refused requests on HTTP/2", "a rate", "the connection ends (GOAWAY, code 11)"),
     ]
 
 

@@ -104,6 +104,13 @@ def _check_scope(scope: dict[str, Any]) -> None:
     for name, value in scope["headers"]:
         assert _TOKEN.fullmatch(name), name
         assert not set(value) & {0, 10, 13}, value
+    assert scope["scheme"] == "http", "a cleartext connection claims TLS"
+    assert len(names) <= LIMITS.header_count
+    assert sum(len(name) + len(value) for name, value in scope["headers"]) <= LIMITS.header_bytes
+    headers = dict(scope["headers"])
+    assert b"transfer-encoding" not in headers or scope["http_version"] == "1.1"
+    if not headers.get(b"content-type", b"").startswith(b"application/grpc"):
+        assert not set(headers.get(b"host", b"")) & set(b" \t/\\@?#"), headers[b"host"]
 
 
 class _Complaints(logging.Handler):
@@ -193,6 +200,9 @@ def run_http1(data: bytes) -> None:
     other = _bench().requests(cuts(wire, sizes))
     length = min(len(whole), len(other))
     assert whole[:length] == other[:length], "the pieces change what is asked"
+    if whole:
+        head = wire.lstrip(b"\r\n").partition(b"\r\n\r\n")[0].lower()
+        assert all(b"\n" + name + b":" in head for name, _ in whole[0][3]), "a header comes from outside the head"
 
 
 def run_http2(data: bytes) -> None:
@@ -246,6 +256,9 @@ def _http1_seeds() -> list[bytes]:
         b"PUT / HTTP/1.1\r\n" + host + b"Content-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
         b"PUT / HTTP/1.1\r\n" + host + b"Connection: Upgrade\r\nUpgrade: h2c\r\nContent-Length: 4\r\n\r\nbody",
         b"GET / HTTP/1.0\r\n\r\n",
+        b"PUT / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+        b"PUT / HTTP/1.1\r\nHost: [::1]:1 \r\nTransfer-Encoding: chunked \r\n\r\n0\r\n\r\n",
+        b"GET / HTTP/1.1\r\nHost: a b/c\r\n\r\n",
         b"GET / HTTP/1.1\r\n" + host + host + b"\r\n",
         b"GET /a HTTP/1.1\r\n" + host + b" folded: x\r\n\tmore\r\n\r\n",
     )
@@ -274,6 +287,8 @@ def _http2_seeds() -> list[bytes]:
             frame(PING, 0, 0, bytes(8)) + frame(PRIORITY, 0, 1, bytes(5)) + frame(GOAWAY, 0, 0, bytes(8)),
             frame(SETTINGS, 0, 0, settings_payload({1: 0, 3: 1, 5: 16384, 6: 100})) + get,
             put + frame(DATA, 0, 3, b"hel") + frame(HEADERS, END_HEADERS | END_STREAM, 3, encoder.encode([("t", "1")])),
+            frame(HEADERS, END_HEADERS | END_STREAM, 1, b"\x82\x87\x84\x41\x01a"),  # :scheme https
+            frame(HEADERS, END_HEADERS | END_STREAM, 1, b"\x82\x86\x84\x41\x01a" + b"\x90" * 40),  # 41 headers
         )
     ]
 

@@ -305,17 +305,21 @@ def test_a_server_that_does_not_read_makes_the_client_wait(server: Running) -> N
 
 
 @pytest.mark.parametrize(
-    ("body", "status"),
+    ("encoding", "body", "status"),
     [
-        (b"\x01\0\0\0\x01x", "12"),
-        (b"\0\x7f\xff\xff\xff", "8"),
-        (b"\0\0\0\0\x05abc", "13"),
+        ("gzip", b"\x01\0\0\0\x01x", "12"),
+        ("", b"\x01\0\0\0\x01x", "13"),
+        ("identity", b"\x01\0\0\0\x01x", "13"),
+        ("gzip", b"\x02\0\0\0\x01x", "13"),
+        ("", b"\0\x7f\xff\xff\xff", "8"),
+        ("", b"\0\0\0\0\x05abc", "13"),
     ],
-    ids=["compressed", "too large", "truncated"],
+    ids=["compressed", "no encoding", "identity", "unknown flag", "too large", "truncated"],
 )
-def test_messages_that_are_wrong(server: Running, body: bytes, status: str) -> None:
+def test_messages_that_are_wrong(server: Running, encoding: str, body: bytes, status: str) -> None:
+    headers = [*GRPC_HEADERS, ("grpc-encoding", encoding)] if encoding else GRPC_HEADERS
     with RawHttp2(server.port) as client:
-        call = client.request("POST", f"/{NAME}/Chat", GRPC_HEADERS, end=False)
+        call = client.request("POST", f"/{NAME}/Chat", headers, end=False)
         client.data(call, body, end=True)
         reply = client.reply(call)
         trailers = reply.heads[-1]
@@ -325,13 +329,20 @@ def test_messages_that_are_wrong(server: Running, body: bytes, status: str) -> N
             assert trailers["grpc-accept-encoding"] == "identity"
 
 
-@pytest.mark.parametrize("method", ["Unary", "Hang"])
-def test_a_call_without_a_message_is_not_held_for_ever(server: Running, echo: EchoService, method: str) -> None:
-    """grpc.aio leaves a unary call open whose message never comes; anybody could fill the limit of calls with them."""
+@pytest.mark.parametrize("path", [f"/{NAME}/Unary", f"/{NAME}/Hang", "/grpc.health.v1.Health/Check"])
+@pytest.mark.parametrize("frames", [[], [2], [1, 1]], ids=["none", "two in one frame", "two in two frames"])
+def test_a_unary_call_takes_exactly_one_message(server: Running, path: str, frames: list[int]) -> None:
     with RawHttp2(server.port) as client:
-        call = client.request("POST", f"/{NAME}/{method}", GRPC_HEADERS, end=False)
+        call = client.request("POST", path, GRPC_HEADERS, end=False)
+        for count in frames:
+            client.data(call, frame_message(b"") * count)
+            client.ping()
         client.data(call, b"", end=True)
-        assert client.reply(call, seconds=20).heads[-1]["grpc-status"] == "13"
+        assert client.reply(call).heads[-1]["grpc-status"] == "12"
+
+
+def test_a_client_stream_may_be_empty(server: Running) -> None:
+    with RawHttp2(server.port) as client:
         streamed = client.request("POST", f"/{NAME}/Upload", GRPC_HEADERS, end=False)
         client.data(streamed, b"", end=True)
         assert client.reply(streamed).heads[-1]["grpc-status"] == "0"
@@ -470,3 +481,29 @@ def test_without_a_grpc_server_the_application_answers() -> None:
         client.send(frame(HEADERS, END_HEADERS | 1, 1, client.head("POST", "/x", GRPC_HEADERS)))
         client.wait(lambda: 1 in client.replies and client.replies[1].over, "the reply")
         assert client.replies[1].status == 404
+
+
+def test_servicers_get_the_scheme_of_the_connection(server: Running, echo: EchoService) -> None:
+    pseudo = [(":method", "POST"), (":scheme", "https"), (":authority", "a:1,b:2"), (":path", f"/{NAME}/Metadata")]
+    with RawHttp2(server.port) as client:
+        client.open_stream(1, client.block([*pseudo, *GRPC_HEADERS]), end=False)
+        client.data(1, frame_message(b""), end=True)
+        assert client.reply(1).heads[-1]["grpc-status"] == "0"
+    assert dict(echo.seen_metadata)["anvil-client-scheme"] == "http"
+
+
+def test_oversized_metadata_fails_its_call_alone(server: Running) -> None:
+    with RawHttp2(server.port) as client:
+        call = client.request("POST", f"/{NAME}/Unary", [*GRPC_HEADERS, ("x-large", "a" * 70_000)])
+        assert client.reply(call).heads[-1]["grpc-status"] == "8"
+        client.ping()
+
+
+def test_a_message_that_waits_for_the_end_of_its_stream_counts_as_unfinished() -> None:
+    with (
+        listening(services=[EchoService()], limits=Limits(grpc_partial_bytes=1000)) as server,
+        RawHttp2(server.port) as client,
+    ):
+        call = client.request("POST", f"/{NAME}/Unary", GRPC_HEADERS, end=False)
+        client.data(call, frame_message(bytes(2000)))
+        assert client.reply(call).heads[-1]["grpc-status"] == "8"

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from anvil_site.listener.limits import Limits
 from tests.support.listener import Running, listening, pattern, reply
 from tests.support.requests.raw_http1 import RawHttp1
 from tests.support.waiting import wait_until
@@ -211,12 +212,18 @@ def test_an_application_that_fails_midway(client: RawHttp1, path: str) -> None:
     assert client.wait_closed().endswith(b"\r\n\r\nhalf")
 
 
+CHUNKED_PUT = b"PUT /echo HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
 BROKEN = {
     "PRI": (b"PRI / HTTP/1.1\r\nHost: test\r\n\r\n", 400),
     "a preface that goes wrong": (b"PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n", 400),
     "TLS": (b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" + bytes(100), 400),
     "no Host": (b"GET / HTTP/1.1\r\n\r\n", 400),
     "two Hosts": (b"GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n", 400),
+    "a Host with a path": (b"GET / HTTP/1.1\r\nHost: a b/c\r\n\r\n", 400),
+    "a Host with a user": (b"GET / HTTP/1.1\r\nHost: user@a\r\n\r\n", 400),
+    "a Host with a bad port": (b"GET / HTTP/1.1\r\nHost: a:http\r\n\r\n", 400),
+    "chunks in HTTP/1.0": (b"PUT /echo HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n", 400),
+    "an endless trailer": (CHUNKED_PUT + b"1\r\nx\r\n0\r\nX: " + b"a" * 700_000, 431),
     "a space before the colon": (b"GET / HTTP/1.1\r\nHost : a\r\n\r\n", 400),
     "a folded header": (b"GET / HTTP/1.1\r\nHost: a\r\nX: a\r\n b\r\n\r\n", 400),
     "both lengths": (b"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n", 400),
@@ -313,3 +320,46 @@ def test_replies_that_have_no_body(status: int) -> None:
         for _ in range(2):
             client.request("GET", "/")
             assert client.reply().status == status
+
+
+@pytest.mark.parametrize("host", ["", "a_b.example:80", "127.0.0.1:9000", "[::1]:80", "[fe80::1%25eth0]", "a \t"])
+def test_valid_hosts(client: RawHttp1, host: str) -> None:
+    client.send(f"GET /headers HTTP/1.1\r\nHost: {host}\r\n\r\n".encode())
+    assert client.reply().body == f"host: {host.strip()}".encode()
+
+
+def test_white_space_around_the_transfer_coding_is_ignored(client: RawHttp1) -> None:
+    client.request("PUT", "/echo", "Transfer-Encoding:  Chunked  \r\n", b"2\r\nhi\r\n0\r\n\r\n")
+    assert client.reply().body == b"hi"
+
+
+def test_trailers_do_not_become_headers(server: Running, client: RawHttp1) -> None:
+    body = b"1\r\nx\r\n0\r\nX-Forwarded-For: 10.1.1.1\r\nHost: b\r\nx-amz-meta-a: b\r\n\r\n"
+    client.request("PUT", "/echo/trailers", "Transfer-Encoding: chunked\r\n", body)
+    assert client.reply().body == b"x"
+    assert server.probe.scopes["/echo/trailers"]["headers"] == [(b"host", b"test"), (b"transfer-encoding", b"chunked")]
+
+
+@pytest.mark.parametrize("rest", [b"", b"GET /ha", b"PUT /echo HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nhalf"])
+def test_complete_requests_are_answered_after_a_half_close(client: RawHttp1, rest: bytes) -> None:
+    client.request("PUT", "/echo", "Content-Length: 5\r\n", b"hello")
+    client.request("GET", "/bytes/3000000", body=rest)
+    client.socket.shutdown(socket.SHUT_WR)
+    assert client.reply().body == b"hello"
+    assert client.reply().body == pattern(3_000_000)
+    assert client.wait_closed() == b""
+
+
+@pytest.mark.parametrize("loop", ["uvloop", "asyncio"])
+def test_a_slow_response_tells_a_half_close_from_a_close(loop: str) -> None:
+    with listening(limits=Limits(half_close_seconds=0.02), loop=loop) as server, RawHttp1(server.port) as waiting:
+        waiting.request("GET", "/gate/waiting")
+        waiting.socket.shutdown(socket.SHUT_WR)
+        with RawHttp1(server.port) as gone:
+            gone.request("GET", "/gate/gone")
+            wait_until(lambda: server.probe.running == 2, "both requests to arrive")
+        assert server.server is not None
+        connections = server.server.server_state.connections
+        wait_until(lambda: len(connections) == 1, "the closed connection to be noticed")
+        server.probe.gate("/gate/waiting").set()
+        assert waiting.wait_closed().startswith(b"HTTP/1.1 200 OK\r\n")

@@ -303,3 +303,49 @@ def test_frames_for_a_stream_that_is_over_are_harmless(client: RawHttp2) -> None
     client.send(frame(DATA, 0, stream, b"late"))
     assert client.reply(client.request("GET", "/bytes/1")).status == 200
     assert RST_STREAM not in client.replies[stream].frames
+
+
+def test_the_scheme_is_that_of_the_connection(server: Running, client: RawHttp2) -> None:
+    pseudo = [(":method", "GET"), (":scheme", "https"), (":authority", "test"), (":path", "/echo/scheme")]
+    client.open_stream(1, client.block(pseudo), end=True)
+    assert client.reply(1).status == 200
+    assert server.probe.scopes["/echo/scheme"]["scheme"] == "http"
+
+
+@pytest.mark.parametrize("end", [True, False])
+@pytest.mark.parametrize(
+    ("path", "headers", "status"),
+    [
+        ("/echo", [("x-large", "a" * 70_000), ("x-indexed", "kept")], 431),
+        ("/echo", [(f"x-{number}", "a") for number in range(256)], 431),
+        ("/echo/" + "a" * 70_000, [], 414),
+    ],
+    ids=["size", "count", "path"],
+)
+def test_an_oversized_head_fails_its_request_alone(
+    client: RawHttp2, path: str, headers: list[tuple[str, str]], status: int, end: bool
+) -> None:
+    other = client.request("PUT", "/echo", end=False)
+    assert client.reply(client.request("PUT", path, headers, end=end)).status == status
+    client.data(other, b"unharmed", end=True)
+    assert client.reply(other).body == b"unharmed"
+    assert client.reply(client.request("GET", "/headers", [("x-indexed", "kept")])).body.endswith(b"x-indexed: kept")
+
+
+def test_the_most_headers_allowed_are_served(client: RawHttp2) -> None:
+    headers = [(f"x-{number}", "a") for number in range(255)]
+    assert client.reply(client.request("GET", "/echo", headers)).status == 200
+
+
+def test_trailers_that_do_not_end_the_request_reset_it_alone(client: RawHttp2) -> None:
+    other, broken = client.request("PUT", "/echo", end=False), client.request("PUT", "/echo", end=False)
+    client.send(frame(HEADERS, END_HEADERS, broken, client.block([("x-trailer", "1")])))
+    client.data(other, b"unharmed", end=True)
+    assert client.reply(broken).reset == 1
+    assert client.reply(other).body == b"unharmed"
+
+
+def test_an_invalid_authority_resets_the_stream(client: RawHttp2) -> None:
+    pseudo = [(":method", "GET"), (":scheme", "http"), (":authority", "a b/c"), (":path", "/echo")]
+    client.open_stream(1, client.block(pseudo), end=True)
+    assert client.reply(1).reset == 1

@@ -141,7 +141,7 @@ def test_a_continuation_flood_ends_the_connection() -> None:
 
 def test_a_header_block_beyond_the_limit_ends_the_connection() -> None:
     with listening() as server, RawHttp2(server.port) as client:
-        client.send(frame(HEADERS, END_STREAM, 1, bytes(60_000)) + frame(CONTINUATION, 0, 1, bytes(10_000)))
+        client.send(frame(HEADERS, END_STREAM, 1, bytes(260_000)) + frame(CONTINUATION, 0, 1, bytes(10_000)))
         client.wait_closed()
         assert client.goaways[-1][1] == ENHANCE_YOUR_CALM
 

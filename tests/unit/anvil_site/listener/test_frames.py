@@ -27,7 +27,7 @@ from anvil_site.listener.frames import (
 )
 from anvil_site.listener.limits import Limits
 
-LIMITS = Limits(max_frame_bytes=1000, header_bytes=500, max_continuations=3)
+LIMITS = Limits(max_frame_bytes=1000, header_bytes=125, max_continuations=3)
 OPENING = struct.pack(">HBBBI", 0, 0, SETTINGS, 0, 0)
 
 Cut = list[tuple[int, int, int, bytes, int]]

@@ -63,7 +63,7 @@ def test_long_messages_too_and_unfinished_ones_hold_little(sizes: list[int], cut
 
 
 @pytest.mark.parametrize(
-    ("data", "code"), [(b"\x01", None), (b"\x01\0\0\0\0", 12), (b"\0\0\0\x04\x01", 8), (b"\0\xff\xff\xff\xff", 8)]
+    ("data", "code"), [(b"\x01", None), (b"\x01\0\0\0\0", 13), (b"\0\0\0\x04\x01", 8), (b"\0\xff\xff\xff\xff", 8)]
 )
 def test_wrong_messages(data: bytes, code: int | None) -> None:
     reader = MessageReader(1024)

@@ -13,7 +13,7 @@ def test_a_request_is_taken_apart() -> None:
     head = parse_request_head(
         [*PSEUDO, (b"content-length", b"5"), (b"expect", b"100-Continue"), (b"content-type", b"text/plain")]
     )
-    assert (head.method, head.scheme, head.raw_path, head.query) == ("GET", "http", b"/a%20b", b"c=d&e")
+    assert (head.method, head.raw_path, head.query) == ("GET", b"/a%20b", b"c=d&e")
     assert head.headers[0] == (b"host", b"test")
     assert (head.content_length, head.expects_continue, head.content_type) == (5, True, b"text/plain")
 
