@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 from typing import Any, Final, NamedTuple
-from urllib.parse import quote, unquote
+from urllib.parse import quote, unquote_plus
 from xml.etree.ElementTree import fromstring
 
 from defusedxml import ElementTree
@@ -98,7 +98,7 @@ class Store:
             query["delimiter"] = delimiter
         while True:
             page = document_of(self._ask("GET", f"/{place.bucket}", query))
-            decoded = unquote if page.findtext("EncodingType") == "url" else str
+            decoded = unquote_plus if page.findtext("EncodingType") == "url" else str
             found: list[StoredObject | Folder] = [
                 StoredObject(
                     decoded(one.findtext("Key") or ""),

@@ -103,6 +103,15 @@ def test_refusals(status: int, code: str, kind: type[Exception]) -> None:
         opened.close()
 
 
+def test_a_plus_in_an_encoded_listing_is_a_space() -> None:
+    keys = "".join(f"<Contents><Key>{key}</Key></Contents>" for key in ("a+b", "a%20c", "a%2Bd"))
+    page = f"<ListBucketResult><EncodingType>url</EncodingType>{keys}</ListBucketResult>"
+    with store(lambda target, body: (200, page)) as host:
+        opened = connection(host)
+        assert [found.key for found in Store(opened).objects(Place("b"))] == ["a b", "a c", "a+d"]
+        opened.close()
+
+
 def test_a_proxy_is_used_except_for_hosts_without(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[str] = []
 
