@@ -117,13 +117,30 @@ format: $(DEV_STAMP) ## Format the code and fix what the linter can fix
 system-packages:
 	@.ci/system-packages
 
+# MinIO, its client mc, SeaweedFS and Garage: tests/support/programs/other_stores.py starts them.
+OTHER_STORES := minio-server=2025.01.20.14.49.07 minio-client=2025.08.13.08.35.41 seaweedfs=4.18 garage=2.2.0
+OTHER_STORES_STAMP := .cache/other-stores/.made-$(firstword $(shell echo $(OTHER_STORES) | cksum))
+
+$(OTHER_STORES_STAMP):
+	@if command -v micromamba >/dev/null; then \
+		echo "Installing MinIO, SeaweedFS and Garage into $(@D) (once) ..."; \
+		rm -rf $(@D); \
+		micromamba create --quiet --yes --prefix $(CURDIR)/$(@D) --override-channels --channel conda-forge $(OTHER_STORES); \
+		touch $@; \
+	else \
+		echo "micromamba is not installed: tests skip MinIO, SeaweedFS and Garage unless they are on PATH." >&2; \
+	fi
+
+.PHONY: other-stores
+other-stores: $(OTHER_STORES_STAMP) ## Install MinIO, SeaweedFS and Garage from conda-forge for the tests (needs micromamba)
+
 # Two at a time: half of the time goes by in waiting for nodes that start, die and heal. A file's tests stay together, and
 # the files in their order: both suites end with short files, so that neither process waits long for the other.
 IN_PARALLEL := -n 2 --dist loadfile --no-loadscope-reorder
 
 # tests/conftest.py marks every test outside these directories as slow. Naming them saves importing the other tiers.
 QUICK_TIERS := tests/conformance tests/property tests/tidy tests/unit
-SLOW_TEST_TOOLS := $(INTEROP_STAMP) $(NPM_STAMP) system-packages
+SLOW_TEST_TOOLS := $(INTEROP_STAMP) $(NPM_STAMP) $(OTHER_STORES_STAMP) system-packages
 SLOW_PATHS_IN_ARGS := $(filter-out $(addsuffix %,$(QUICK_TIERS)),$(filter tests tests/%,$(ARGS:./%=%)))
 
 .PHONY: test

@@ -1,0 +1,187 @@
+"""Real MinIO, SeaweedFS and Garage servers on loopback, for tests of everything that talks to another S3 store.
+
+`make other-stores` installs the programs from conda-forge; programs on PATH work too. A test whose program is missing
+is skipped with a message that says how to install it.
+
+To use a session fixture, import it into the test module or its conftest.py and list it in `__all__`.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import secrets
+import shutil
+import subprocess
+import urllib.request
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import boto3
+import pytest
+from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError
+
+from tests.support.node_process import ROOT, free_ports
+from tests.support.programs.foreign_programs import accepts, running
+from tests.support.waiting import wait_until
+
+INSTALLED = ROOT / ".cache" / "other-stores" / "bin"
+REGION = "us-east-1"
+
+
+@dataclass(frozen=True, slots=True)
+class OtherStore:
+    """A running store and a key that may do everything in it."""
+
+    url: str
+    access_key: str
+    secret_key: str
+    region: str = REGION
+
+    def s3(self) -> Any:
+        """Return a boto3 client that sends only the checksums that S3 requires, which every store accepts."""
+        config = Config(
+            s3={"addressing_style": "path"},
+            signature_version="s3v4",
+            retries={"total_max_attempts": 1},
+            request_checksum_calculation="when_required",
+            response_checksum_validation="when_required",
+        )
+        return boto3.client(
+            "s3",
+            endpoint_url=self.url,
+            region_name=self.region,
+            aws_access_key_id=self.access_key,
+            aws_secret_access_key=self.secret_key,
+            config=config,
+        )
+
+    def environment(self) -> dict[str, str]:
+        """Return the variables that point `anvil` and `aws` at this store."""
+        return {
+            "AWS_ENDPOINT_URL": self.url,
+            "AWS_REGION": self.region,
+            "AWS_ACCESS_KEY_ID": self.access_key,
+            "AWS_SECRET_ACCESS_KEY": self.secret_key,
+            "AWS_EC2_METADATA_DISABLED": "true",
+        }
+
+
+def program(name: str) -> str:
+    """Return the path of `minio`, `mc`, `weed` or `garage`, or skip the test."""
+    found = shutil.which(name, path=f"{INSTALLED}:{os.environ['PATH']}")
+    if found is None:
+        pytest.skip(f"{name} is not installed: run `make other-stores`, which needs micromamba")
+    return found
+
+
+@contextmanager
+def minio_server(directory: Path, settings: Mapping[str, str] | None = None) -> Iterator[OtherStore]:
+    """Run MinIO on one drive, with versioning and object lock. `settings` are additional MINIO_* variables."""
+    [port] = free_ports(1)
+    store = OtherStore(f"http://127.0.0.1:{port}", "minio-admin", secrets.token_hex(16))
+    environment = {
+        "HOME": str(directory),
+        "MINIO_ROOT_USER": store.access_key,
+        "MINIO_ROOT_PASSWORD": store.secret_key,
+        "MINIO_BROWSER": "off",
+        "MINIO_UPDATE": "off",
+        "MINIO_CI_CD": "on",  # accepts a drive on the root file system and reserves less memory
+        **(settings or {}),
+    }
+    command = [program("minio"), "server", "--quiet", "--address", f"127.0.0.1:{port}", str(directory / "data")]
+    with running(command, environment, directory / "minio.log", lambda: _answers(f"{store.url}/minio/health/cluster")):
+        yield store
+
+
+@contextmanager
+def seaweedfs_server(directory: Path) -> Iterator[OtherStore]:
+    """Run SeaweedFS's master, volume server, filer and S3 gateway in one process."""
+    names = [f"-{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
+    ports = free_ports(len(names))
+    store = OtherStore(f"http://127.0.0.1:{ports[0]}", "seaweed-admin", secrets.token_hex(16))
+    key = {"accessKey": store.access_key, "secretKey": store.secret_key}
+    identity = {"name": "admin", "credentials": [key], "actions": ["Admin", "Read", "Write", "List", "Tagging"]}
+    (directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
+    command = [
+        *(program("weed"), "server", "-s3", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"-dir={directory}"),
+        *(f"{name}={port}" for name, port in zip(names, ports, strict=True)),
+        *(f"-s3.config={directory / 's3.json'}", "-s3.port.iceberg=0", "-master.telemetry=false", "-master.peers=none"),
+        *("-master.volumeSizeLimitMB=256", "-volume.max=1000", "-volume.preStopSeconds=0"),
+    ]
+    with running(command, {"HOME": str(directory)}, directory / "weed.log", lambda: accepts(ports[0])) as server:
+        wait_until(lambda: _stores_objects(store), "SeaweedFS stores an object", pause_seconds=0.2)
+        try:
+            yield store
+        finally:
+            server.kill()  # a graceful shutdown takes many seconds
+
+
+@contextmanager
+def garage_server(directory: Path) -> Iterator[OtherStore]:
+    """Run a Garage cluster of one node."""
+    port, rpc_port = free_ports(2)
+    store = OtherStore(f"http://127.0.0.1:{port}", f"GK{secrets.token_hex(12)}", secrets.token_hex(32))
+    (directory / "garage.toml").write_text(
+        f'metadata_dir = "{directory / "metadata"}"\ndata_dir = "{directory / "data"}"\n'
+        f'db_engine = "sqlite"\nreplication_factor = 1\nrpc_secret = "{secrets.token_hex(32)}"\n'
+        f'rpc_bind_addr = "127.0.0.1:{rpc_port}"\nrpc_public_addr = "127.0.0.1:{rpc_port}"\n'
+        f'[s3_api]\ns3_region = "{REGION}"\napi_bind_addr = "127.0.0.1:{port}"\n'
+    )
+    garage = [program("garage"), "-c", str(directory / "garage.toml")]
+
+    def run(*arguments: str) -> str:
+        return subprocess.run([*garage, *arguments], capture_output=True, text=True, check=True).stdout
+
+    log = directory / "garage.log"
+    with running([*garage, "server"], {}, log, lambda: accepts(port) and accepts(rpc_port)) as server:
+        run("layout", "assign", "--zone", "test", "--capacity", "10G", run("node", "id", "--quiet").partition("@")[0])
+        run("layout", "apply", "--version", "1")
+        run("key", "import", "--yes", store.access_key, store.secret_key)
+        run("key", "allow", "--create-bucket", store.access_key)
+        try:
+            yield store
+        finally:
+            server.kill()  # a graceful shutdown waits for idle connections
+
+
+@pytest.fixture(scope="session")
+def minio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OtherStore]:
+    with minio_server(tmp_path_factory.mktemp("minio")) as store:
+        yield store
+
+
+@pytest.fixture(scope="session")
+def seaweedfs(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OtherStore]:
+    with seaweedfs_server(tmp_path_factory.mktemp("seaweedfs")) as store:
+        yield store
+
+
+@pytest.fixture(scope="session")
+def garage(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OtherStore]:
+    with garage_server(tmp_path_factory.mktemp("garage")) as store:
+        yield store
+
+
+def _answers(url: str) -> bool:
+    try:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=5):
+            return True
+    except OSError as error:
+        getattr(error, "close", lambda: None)()  # an HTTPError holds its connection
+        return False
+
+
+def _stores_objects(store: OtherStore) -> bool:
+    s3 = store.s3()
+    try:
+        if not s3.list_buckets()["Buckets"]:
+            s3.create_bucket(Bucket="ready")
+        s3.put_object(Bucket="ready", Key="probe", Body=bytes(4096))
+    except (BotoCoreError, ClientError):
+        return False
+    return True
