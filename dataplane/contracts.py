@@ -409,8 +409,8 @@ class ObjectVersion:
 class WriteConditions:
     """Conditions of a write, checked in the committing transaction against the current version.
 
-    `if_match`: an ETag without quotes or "*"; where no current version exists a put or a complete raises
-    `NoSuchKey`, and a delete has nothing to do. `if_none_match`: the header's "*": nothing may be there.
+    `if_match`: an ETag without quotes or "*"; where no current version exists, a put, a complete or a delete
+    raises `NoSuchKey`. `if_none_match`: the header's "*": nothing may be there.
     `if_none_match_etag`: the current version, if any, must have another ETag.
     """
 

@@ -30,7 +30,7 @@ _MAX_DELETE_BYTES: Final = 4 * 1024 * 1024
 
 
 async def delete_object(call: Call) -> Response:
-    """DeleteObject: 204, also where nothing was there; a delete marker in a versioned bucket."""
+    """DeleteObject: 204, also for a missing key unless If-Match is given; a delete marker in a versioned bucket."""
     headers = call.request.headers
     conditions = delete_conditions(headers)
     if REPLICA in headers or IMPORT in headers:

@@ -47,6 +47,20 @@ def test_conditional_deletes(s3: Any, bucket: str) -> None:
     assert refusal(s3.head_object, Bucket=bucket, Key="k") == (404, "404")
 
 
+def test_if_match_requires_a_current_object(s3: Any, bucket: str, versioned: str) -> None:
+    for name in (bucket, versioned):
+        assert refusal(s3.delete_object, Bucket=name, Key="k", IfMatch="*") == (404, "NoSuchKey")
+        etag = s3.put_object(Bucket=name, Key="k", Body=b"x")["ETag"]
+        s3.delete_object(Bucket=name, Key="k", IfMatch=etag)
+        for condition in (etag, "*"):
+            assert refusal(s3.delete_object, Bucket=name, Key="k", IfMatch=condition) == (404, "NoSuchKey")
+        reply = s3.delete_objects(Bucket=name, Delete={"Objects": [{"Key": "k", "ETag": etag}]})
+        assert [row["Code"] for row in reply["Errors"]] == ["NoSuchKey"]
+        # AWS documents the conditions on size and time as satisfied by a missing object.
+        s3.delete_object(Bucket=name, Key="k", IfMatchSize=1)
+    assert len(s3.list_object_versions(Bucket=versioned)["DeleteMarkers"]) == 1
+
+
 def test_who_may_delete(s3_node: S3Node, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"x")
     for stranger in (s3_node.other, s3_node.nobody):

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from dataplane.contracts import NULL_VERSION, BucketRecord, Deleted, DeleteItem, Versioning
-from dataplane.errors import NoSuchVersion
+from dataplane.errors import NoSuchKey, NoSuchVersion
 from dataplane.guards import original_of
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
@@ -134,7 +134,8 @@ async def delete_batch(pool: MetadataPool, batch: Sequence[PlainDelete]) -> list
 async def delete_key(connection: Connection, bucket: BucketRecord, item: DeleteItem) -> Deleted:
     """One delete of any kind, inside a transaction.
 
-    Raises ObjectLocked, PreconditionFailed, NoSuchBucket, and NoSuchVersion for an id that no version can have had.
+    Raises ObjectLocked, PreconditionFailed, NoSuchBucket, NoSuchKey if If-Match finds no current object, and
+    NoSuchVersion for an id that no version can have had.
     """
     named = item.version_id or original_of(item.conditions) or NULL_VERSION
     held = await hold_key(connection, bucket, item.key, named)
@@ -155,8 +156,7 @@ async def delete_held(connection: Connection, held: HeldKey, item: DeleteItem, *
     if row is None:
         if version_id != NULL_VERSION and (unversioned or created_of(version_id) is None):
             raise NoSuchVersion(item.key, version_id)
-        # It may have been there: a delete can be repeated.
-        return Deleted(item.version_id, existed=False)
+        return _nothing_to_delete(item)
     require_match(item.conditions, etag=row.etag, created=row.created, size=row.size)
     held.require_removable(row, bypass_governance=item.bypass_governance)
     await _remove(connection, held, row, JournalKind.EXPIRED if expired else JournalKind.DELETE)
@@ -170,11 +170,18 @@ async def _hide(connection: Connection, held: HeldKey, item: DeleteItem, kind: J
     await require_guards(connection, held.bucket_id, current, item.conditions)
     if item.conditions and original_of(item.conditions) is None:
         if current is None or not existed:
-            return Deleted(None, existed=False)
+            return _nothing_to_delete(item)
         require_match(item.conditions, etag=current.etag, created=current.created, size=current.size)
     placing = place(held, kind, {"delete_marker": True}, item.conditions)
     await write(connection, held, placing)
     return Deleted(placing.version_id, delete_marker=True, existed=existed)
+
+
+def _nothing_to_delete(item: DeleteItem) -> Deleted:
+    """Deletes are idempotent, except that If-Match requires a current object: only one of two callers may succeed."""
+    if item.version_id is None and item.conditions.if_match is not None:
+        raise NoSuchKey(item.key)
+    return Deleted(item.version_id, existed=False)
 
 
 async def _remove(connection: Connection, held: HeldKey, row: HeldRow, kind: JournalKind) -> None:

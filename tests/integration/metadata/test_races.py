@@ -11,7 +11,7 @@ import psycopg
 import pytest
 
 from dataplane.contracts import Deleted, DeleteItem, Versioning, WriteConditions
-from dataplane.errors import DomainError, NoSuchBucket, NoSuchKey, OperationAborted, PreconditionFailed
+from dataplane.errors import NoSuchBucket, NoSuchKey, OperationAborted, PreconditionFailed
 from dataplane.jobs.cleanup.delete_bucket import DeleteBucket
 from dataplane.metadata.buckets.bucket_states import RegionalBucketStates
 from dataplane.metadata.store import MetadataStore
@@ -219,7 +219,7 @@ async def test_if_match_without_an_object(store: MetadataStore, regional_url: st
     with pytest.raises(NoSuchKey):
         await store.put(bucket, make_inline(bucket, "k"), WriteConditions(if_match="*"))
     outcomes = await store.delete(bucket, [DeleteItem("k", conditions=WriteConditions(if_match="x"))])
-    assert not isinstance(outcomes[0], DomainError) and not outcomes[0].existed
+    assert isinstance(outcomes[0], NoSuchKey)
 
 
 async def test_the_null_version_is_there_while_it_is_replaced(

@@ -151,7 +151,7 @@ class VersionsMachine(RuleBasedStateMachine):
         if current is not None and condition == "other":
             assert isinstance(outcome, PreconditionFailed)
         elif current is None and condition != "none":
-            assert outcome == Deleted(None, existed=False)
+            assert isinstance(outcome, NoSuchKey)
         elif self.versioning is Versioning.UNVERSIONED:
             assert outcome == Deleted(None, existed=current is not None)
             self.kept[key] = []
