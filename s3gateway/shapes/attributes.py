@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from dataplane.contracts import ObjectVersion, PartRecord
@@ -42,7 +42,8 @@ def attributes_document(version: ObjectVersion, wanted: frozenset[str], window: 
         xml.text("ETag", version.etag)
     if "Checksum" in wanted and version.checksum is not None:
         xml.open("Checksum")
-        write_checksum(xml, version.checksum)
+        # Unlike all other responses, this one omits the part count (`-N`) of a composite checksum.
+        write_checksum(xml, replace(version.checksum, value=version.checksum.value.partition("-")[0]))
         xml.text("ChecksumType", version.checksum.type.value)
         xml.close("Checksum")
     if "ObjectParts" in wanted and version.part_count:

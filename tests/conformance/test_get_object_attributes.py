@@ -23,6 +23,8 @@ def test_parts(s3: Any, bucket: str) -> None:
     upload.part(4, b"b" * 10)
     upload.complete()
     reply = s3.get_object_attributes(Bucket=bucket, Key="key", ObjectAttributes=ALL)
+    composite = s3.head_object(Bucket=bucket, Key="key", ChecksumMode="ENABLED")["ChecksumSHA256"]
+    assert (reply["Checksum"]["ChecksumSHA256"] + "-2", reply["Checksum"]["ChecksumType"]) == (composite, "COMPOSITE")
     parts = reply["ObjectParts"]
     assert (parts["TotalPartsCount"], parts["IsTruncated"]) == (2, False)
     assert [(part["PartNumber"], part["Size"]) for part in parts["Parts"]] == [(1, PART_BYTES), (2, 10)]

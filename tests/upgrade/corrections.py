@@ -12,6 +12,9 @@ CORRECTIONS: dict[str, str] = {
     r"^identities/ListEntitiesForPolicy .*/PolicyUsers: had 1 members, has 2": (
         "whoever has the policy as permissions boundary is listed too, as on AWS"
     ),
+    r"/attributes/Checksum/Checksum\w+: was '([^'-]+)-\d+', is '\1'$": (
+        "GetObjectAttributes returns a composite checksum without the part count, as on AWS"
+    ),
 }
 
 

@@ -17,7 +17,9 @@ _CEPH_ONLY = "A header or parameter that only Ceph has."
 _PART_BEYOND = "400 `InvalidPart` for a missing part. AWS: 416 `InvalidPartNumber`."
 _MADE_AGAIN = "409 when a bucket is created again with another ACL. AWS: 200 in us-east-1, and the ACL is reset."
 _EXPIRY_OUT_OF_RANGE = "403 for an X-Amz-Expires out of range. AWS: 400 `AuthorizationQueryParametersError`."
-_MARKER_IS_NOTHING = "Conditions apply to delete markers. AWS: they count as no object, 204."
+_MARKER_IS_NOTHING = "Conditions apply to delete markers. AWS: they count as no object."
+_IF_MATCH_OF_NOTHING = "204 for a delete with `If-Match` of a missing key. AWS: 404 `NoSuchKey`."
+_PART_COUNT_IN_CHECKSUM = "A composite checksum ends in `-N` in GetObjectAttributes. AWS: it has no suffix there."
 _TENANT_IN_NAME = "Buckets named `tenant:bucket`. AWS: bucket names are global."
 _ABSENT_FIELD = "A form may omit a field that its POST policy has a condition for. AWS: 403."
 _WRONG_KEY = "400 for a read with the wrong customer key. AWS: 403 `AccessDenied`."
@@ -136,7 +138,10 @@ REMARKS: dict[str, str] = {
     "test_assume_role_with_web_identity_role_resource_tag": _RESOURCE_TAG,
     "test_delete_marker_nonversioned": _NO_FALSE_MARKER,
     "test_delete_marker_expiration": _NO_FALSE_MARKER,
-    "test_delete_object_current_if_match": _MARKER_IS_NOTHING,
+    "test_multipart_use_cksum_helper_sha1": _PART_COUNT_IN_CHECKSUM,
+    "test_multipart_use_cksum_helper_sha256": _PART_COUNT_IN_CHECKSUM,
+    "test_delete_object_if_match": _IF_MATCH_OF_NOTHING,
+    "test_delete_object_current_if_match": _IF_MATCH_OF_NOTHING,
     "test_delete_object_current_if_match_last_modified_time": _MARKER_IS_NOTHING,
     "test_delete_object_current_if_match_size": _MARKER_IS_NOTHING,
     "test_delete_objects_current_if_match": _MARKER_IS_NOTHING,
