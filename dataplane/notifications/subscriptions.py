@@ -9,8 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from itertools import combinations
+from functools import lru_cache
+from itertools import combinations, product
 from typing import Final
+from urllib.parse import unquote_plus
 
 from dataplane.contracts import BucketRecord
 
@@ -87,8 +89,8 @@ class Subscription:
         return (
             moment >= self.since
             and any(covers(wanted, event) for wanted in self.events)
-            and key.startswith(self.prefix or "")
-            and key.endswith(self.suffix or "")
+            and key.startswith(_readings(self.prefix))
+            and key.endswith(_readings(self.suffix))
         )
 
 
@@ -120,6 +122,18 @@ def covers(wanted: str, event: str) -> bool:
 
 def _share_key(one: Subscription, other: Subscription) -> bool:
     """Two prefixes have a key in common where one begins with the other; suffixes alike."""
-    before, after = sorted((one.prefix or "", other.prefix or ""), key=len)
-    shorter, longer = sorted((one.suffix or "", other.suffix or ""), key=len)
-    return after.startswith(before) and longer.endswith(shorter)
+    prefixes = product(_readings(one.prefix), _readings(other.prefix))
+    suffixes = product(_readings(one.suffix), _readings(other.suffix))
+    return any(a.startswith(b) or b.startswith(a) for a, b in prefixes) and any(
+        a.endswith(b) or b.endswith(a) for a, b in suffixes
+    )
+
+
+@lru_cache(maxsize=1024)
+def _readings(value: str | None) -> tuple[str, ...]:
+    """Return what a filter value can mean: AWS expects it URL-encoded, and other stores take it literally."""
+    literal = value or ""
+    try:
+        return literal, unquote_plus(literal, errors="strict")
+    except UnicodeDecodeError:
+        return (literal,)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import fnmatch
 from datetime import UTC, datetime, timedelta
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -39,6 +40,30 @@ def test_it_wants_what_its_patterns_match(one: Subscription, event: str, key: st
     named = any(fnmatch.fnmatchcase(event, pattern) for pattern in one.events)
     filtered = fnmatch.fnmatchcase(key, f"{one.prefix or ''}*") and fnmatch.fnmatchcase(key, f"*{one.suffix or ''}")
     assert one.wants(event, key, moment) == (named and filtered and moment >= one.since)
+
+
+def filtered_by(prefix: str | None = None, suffix: str | None = None) -> Subscription:
+    return Subscription("id", Destination("arn:aws:sns:r:t:x"), ("s3:ObjectCreated:*",), START, prefix, suffix)
+
+
+@pytest.mark.parametrize(
+    ("value", "text", "matches"),
+    [
+        ("year%3D2026", "year=2026", True),
+        ("year=2026", "year=2026", True),
+        ("my+photos", "my photos", True),
+        ("c++", "c++", True),
+        ("%C3%BC", "ü", True),
+        ("100%", "100%", True),
+        ("a%2Bb", "a b", False),
+        ("%FF", "\ufffd", False),
+    ],
+)
+def test_filters_may_be_url_encoded(value: str, text: str, matches: bool) -> None:
+    assert filtered_by(prefix=value).wants("s3:ObjectCreated:Put", f"{text}/k", START) == matches
+    assert filtered_by(suffix=value).wants("s3:ObjectCreated:Put", f"k/{text}", START) == matches
+    assert (overlapping([filtered_by(prefix=value), filtered_by(prefix=text)]) is not None) == matches
+    assert (overlapping([filtered_by(suffix=value), filtered_by(suffix=text)]) is not None) == matches
 
 
 @given(subscriptions, subscriptions, single_events, keys, moments)
