@@ -23,6 +23,8 @@ def site(s3_node: S3Node, s3: Any, new_bucket: Callable[..., str]) -> Callable[.
     s3.put_object(Bucket=bucket, Key="moved", Body=b"", WebsiteRedirectLocation="https://example.com/new")
     rules = [
         {"Condition": {"KeyPrefixEquals": "old/"}, "Redirect": {"ReplaceKeyPrefixWith": "docs/"}},
+        {"Condition": {"KeyPrefixEquals": "app/"}, "Redirect": {"ReplaceKeyPrefixWith": "#/"}},
+        {"Condition": {"KeyPrefixEquals": "find"}, "Redirect": {"ReplaceKeyWith": "a%20b ü?q=100%&r=1\n"}},
         {
             "Condition": {"KeyPrefixEquals": "shop/", "HttpErrorCodeReturnedEquals": "404"},
             "Redirect": {"HostName": "shop.example.com", "Protocol": "https", "HttpRedirectCode": "307"},
@@ -55,6 +57,9 @@ def test_pages(site: Callable[..., Reply]) -> None:
         ("/docs", 302, "/docs/"),
         ("/moved", 301, "https://example.com/new"),
         ("/old/x", 301, f".{WEBSITES}/docs/x"),
+        ("/app/users/7", 301, f".{WEBSITES}/#/users/7"),
+        ("/old/a#b?c%41", 301, f".{WEBSITES}/docs/a%23b%3Fc%2541"),
+        ("/find", 301, f".{WEBSITES}/a%20b%20%C3%BC?q=100%25&r=1%0A"),
         ("/shop/x", 307, "https://shop.example.com/shop/x"),
     ],
 )

@@ -6,11 +6,15 @@ Must not know: XML, HTTP headers.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from urllib.parse import quote
 
 _PLAIN = "/~!*'()"
 """Of a key, what stands in a URL as it is."""
+_URL_SYNTAX = _PLAIN + "#?&=%+,;:@$"
+"""A rule's replacement text is part of a URL: it may add a query or a fragment, and may already be encoded."""
+_STRAY_PERCENT = re.compile(r"%(?![0-9A-Fa-f]{2})")
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +58,7 @@ class Redirect:
 def route(site: Website, key: str, host: str, protocol: str, error_status: int | None = None) -> Redirect | None:
     """Before an object is read, and again with the status of what went wrong with it; the first rule that fits."""
     if site.everything is not None:
-        return _redirect(site.everything, key, host, protocol)
+        return _redirect(site.everything, quote(key, safe=_PLAIN), host, protocol)
     for rule in site.rules:
         if rule.error_status == error_status and key.startswith(rule.key_prefix or ""):
             return _redirect(rule.target, _replaced(rule, key), host, protocol)
@@ -67,13 +71,18 @@ def to_folder(key: str) -> Redirect:
 
 
 def _replaced(rule: RoutingRule, key: str) -> str:
+    """Return the encoded path of the redirect. The request's key is always data, never URL syntax."""
     target = rule.target
     if target.key is not None:
-        return target.key
+        return _url_text(target.key)
     if target.key_prefix is not None:
-        return target.key_prefix + key[len(rule.key_prefix or "") :]
-    return key
+        return _url_text(target.key_prefix) + quote(key[len(rule.key_prefix or "") :], safe=_PLAIN)
+    return quote(key, safe=_PLAIN)
 
 
-def _redirect(target: Target, key: str, host: str, protocol: str) -> Redirect:
-    return Redirect(target.status, f"{target.protocol or protocol}://{target.host or host}/{quote(key, safe=_PLAIN)}")
+def _url_text(replacement: str) -> str:
+    return _STRAY_PERCENT.sub("%25", quote(replacement, safe=_URL_SYNTAX))
+
+
+def _redirect(target: Target, path: str, host: str, protocol: str) -> Redirect:
+    return Redirect(target.status, f"{target.protocol or protocol}://{target.host or host}/{path}")
