@@ -199,10 +199,13 @@ def first_record(head: bytes, source: CsvInput) -> tuple[list[str], int]:
 
     def lines() -> Iterator[str]:
         nonlocal consumed
+        in_record = False
         for line in io.BytesIO(head):
             consumed += len(line)
-            if not (source.comment and line.startswith(source.comment.encode())) and line.strip():
-                yield line.decode("utf-8-sig", "replace")
+            text = line.decode("utf-8-sig", "replace")
+            if in_record or (text.strip() and not (source.comment and text.startswith(source.comment))):
+                in_record = True
+                yield text
 
     csv.field_size_limit(2 * MAX_HEAD_BYTES)
     doubled = source.escape == source.quote

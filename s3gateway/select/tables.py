@@ -12,6 +12,7 @@ from typing import Any, Final, Protocol
 
 from duckdb import DuckDBPyConnection
 
+from s3gateway.select.comments import without_comments
 from s3gateway.select.expressions import Columns, Kind, Term, identifier, text_literal
 from s3gateway.select.feed import Feed, first_record
 from s3gateway.select.missing_header import missing_header
@@ -117,12 +118,13 @@ class CsvTable:
         if self._count > MAX_COLUMNS + 1:
             raise Refused("OverMaxColumn", f"It has {self._count}; at most {MAX_COLUMNS} are allowed.")
         source = self._source
-        columns = ", ".join(f"'_{number}': 'VARCHAR'" for number in range(1, self._count + 1))
+        # DuckDB skips blank lines only in tables with more than one column.
+        columns = ", ".join(f"'_{number}': 'VARCHAR'" for number in range(1, max(self._count, 2) + 1))
         options = {
             "delim": source.field_delimiter,
             "quote": source.quote,
             "escape": source.escape if source.quote else "",
-            "comment": source.comment,
+            "comment": "",
             "new_line": "\\r\\n" if source.record_delimiter == "\r\n" else "\\n",
             "compression": "none",
             "nullstr": NO_TEXT,
@@ -136,7 +138,10 @@ class CsvTable:
     def begin(self) -> None:
         """Without the header, where the beginning is read at all."""
         skip = 0 if self._source.header == "NONE" or not self._feed.from_beginning else self._head_bytes
-        self._feed.into_file(self._records(skip), skip)
+        records = self._records(skip)
+        if self._source.comment:
+            records = without_comments(records, self._source, MAX_LINE_BYTES)
+        self._feed.into_file(records, skip)
 
     def _records(self, skip: int) -> Iterator[bytes]:
         for piece in self._feed.open():

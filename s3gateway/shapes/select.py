@@ -83,13 +83,15 @@ def _input(element: Element) -> CsvInput | JsonInput | ParquetInput:
     field_delimiter = _characters(form, "FieldDelimiter", ",")
     if field_delimiter == record_delimiter:
         raise _invalid("FieldDelimiter", field_delimiter, "another character than RecordDelimiter")
+    quote = _characters(form, "QuoteCharacter", '"', may_be_empty=True)
+    default_comment = "" if "#" in (field_delimiter, record_delimiter, quote) else "#"
     return CsvInput(
         header,
         field_delimiter,
         record_delimiter,
-        _characters(form, "QuoteCharacter", '"', may_be_empty=True),
+        quote,
         _characters(form, "QuoteEscapeCharacter", '"', may_be_empty=True),
-        _characters(form, "Comments", "", may_be_empty=True),
+        _characters(form, "Comments", default_comment, may_be_empty=True),
     )
 
 

@@ -89,6 +89,25 @@ def test_every_separator_of_a_csv_can_be_another(s3: Any, bucket: str) -> None:
     assert rows(s3, bucket, "SELECT * FROM S3Object", {"CSV": source}, {"CSV": output}) == "!a!\t!b';\n!~!c!\t!d!~"
 
 
+@pytest.mark.parametrize(
+    ("data", "options", "expected"),
+    [
+        ("a,b\n#no\n1,#ff0000\n2,Flat #4\n#last", {"Comments": "#"}, "#ff0000|Flat #4|"),
+        ('\ufeff# it"s first\na,b\n#no,"9\n1,"x\n#y"\n"#2",z', {}, "x\n#y|z|"),
+        ("a,b\n#1,2\n\ufdd0no,3\n", {"Comments": "\ufdd0"}, "2|"),
+        ("a,b\n#1,2\n", {"Comments": ""}, "2|"),
+        ("a#b\n#2\n", {"FieldDelimiter": "#"}, "2|"),
+        ("b\n#no\n1\n#no\n", {}, "1|"),
+        ("b\n#no\n", {}, ""),
+        ("a,b\r\n#no\r\n1,2\r\n#no!\r\n3,4\r\n", {}, "2|4|"),
+    ],
+)
+def test_comments_are_whole_rows(s3: Any, bucket: str, data: str, options: dict[str, str], expected: str) -> None:
+    s3.put_object(Bucket=bucket, Key="k", Body=data.encode())
+    source, output = {"CSV": {"FileHeaderInfo": "USE", **options}}, {"CSV": {"RecordDelimiter": "|"}}
+    assert rows(s3, bucket, "SELECT s.b FROM S3Object s", source, output) == expected
+
+
 @pytest.mark.parametrize(("name", "compress"), [("GZIP", gzip.compress), ("BZIP2", bz2.compress)])
 def test_compressed(s3: Any, bucket: str, name: str, compress: Any) -> None:
     packed = compress(CSV) + compress(b"dan,50,Riga\n")

@@ -1,0 +1,68 @@
+"""Blanks out the comment rows of a CSV stream. Pure.
+
+In S3 Select the comment character counts only at the start of a row. DuckDB's own option also cuts values at it.
+DuckDB must be told the exact size in advance, so each byte of a comment becomes a line feed, which it skips.
+"""
+
+from __future__ import annotations
+
+import codecs
+import re
+from collections.abc import Iterable, Iterator
+
+from s3gateway.select.refusals import Refused
+from s3gateway.select.selection import CsvInput
+
+
+def without_comments(pieces: Iterable[bytes], source: CsvInput, max_record_bytes: int) -> Iterator[bytes]:
+    """Yield `pieces` with comments blanked out. They begin at the start of a row, and line feeds end rows."""
+    comment, quote = source.comment.encode(), source.quote.encode()
+    data_rows = _data_rows(source)
+    pending = b""
+    for number, piece in enumerate(pieces):
+        data = pending + piece
+        if not number and data.startswith(codecs.BOM_UTF8):
+            data = data.replace(codecs.BOM_UTF8, _blank(len(codecs.BOM_UTF8)), 1)
+        if comment in data or (quote and quote in data):
+            complete, pending = _split(data, data_rows, comment)
+        else:
+            end = data.rfind(b"\n") + 1
+            complete, pending = data[:end], data[end:]
+        if complete:
+            yield complete
+        if len(pending) > max_record_bytes:
+            raise Refused("OverMaxRecordSize")
+    if pending:
+        yield _blank(len(pending)) if pending.startswith(comment) else pending
+
+
+def _blank(size: int) -> bytes:
+    return b"\n" * size
+
+
+def _split(data: bytes, data_rows: re.Pattern[bytes], comment: bytes) -> tuple[bytes, bytes]:
+    """Return the complete rows without comments, and the incomplete row that follows them."""
+    kept, position = [], 0
+    while True:
+        if rows := data_rows.match(data, position):
+            kept.append(rows[0])
+            position = rows.end()
+        end = data.find(b"\n", position) if data.startswith(comment, position) else -1
+        if end < 0:
+            return b"".join(kept), data[position:]
+        kept.append(_blank(end + 1 - position))
+        position = end + 1
+
+
+def _data_rows(source: CsvInput) -> re.Pattern[bytes]:
+    """Return a pattern for consecutive complete rows that are not comments. Quoted fields may span lines."""
+    comment, quote, escape, delimiter = (
+        re.escape(text) for text in (source.comment, source.quote, source.escape, source.field_delimiter)
+    )
+    plain = rf"[^{delimiter}\n]*+" if source.field_delimiter.isascii() else rf"(?>(?:(?!{delimiter})[^\n])*)"
+    field = plain
+    if quote:
+        content = f"[^{quote}]*+" if escape in ("", quote) else f"(?>(?:[^{quote}{escape}]++|{escape}.)*)"
+        spaces = "" if source.field_delimiter == " " else " *+"  # DuckDB ignores spaces before an opening quote
+        field = f"(?>{spaces}(?>(?:{quote}{content}{quote})+)(?!{quote})|(?!{spaces}{quote})){plain}"
+    return re.compile(rf"(?:(?!{comment})(?>{field}(?:{delimiter}{field})*)\n)+".encode(), re.DOTALL)
