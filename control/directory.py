@@ -16,7 +16,7 @@ from django.db import transaction
 from django.db.models import Prefetch, QuerySet
 
 from control.deployment import RegionalSide
-from control.identities import app_principal, load_role
+from control.identities import app_principal, load_app, load_role
 from control.lookup_cache import LookupCache
 from control.models import Bucket, BucketDocument, BucketPhase
 from control.models import Credential as CredentialRow
@@ -85,6 +85,9 @@ class DjangoDirectory:
         self._roles: LookupCache[Principal] = cache(
             "roles", lambda role_id: self._readers.submit(load_role, role_id, accountless_tenant), capacity=capacity
         )
+        self._apps: LookupCache[Principal] = cache(
+            "apps", lambda app_id: self._readers.submit(load_app, app_id, accountless_tenant), capacity=capacity
+        )
         self._sessions = Sessions(key_ring, self.credential, self._roles.get)
         self._buckets: LookupCache[BucketRecord] = cache(
             "buckets",
@@ -121,6 +124,17 @@ class DjangoDirectory:
 
     async def session(self, access_key: str, token: str) -> Credential | None:
         return await self._sessions.find(access_key, token)
+
+    async def app(self, app_id: int) -> Principal | None:
+        """Return the app with its present rights, or None if it or its tenant was deleted or disabled."""
+        return await self._apps.get(str(app_id))
+
+    async def role(self, role_id: int) -> Principal | None:
+        return await self._roles.get(str(role_id))
+
+    async def bucket_by_id(self, bucket_id: int) -> BucketRecord | None:
+        """Return the bucket from the database, bypassing the cache."""
+        return await self._readers.submit(_load_bucket_by_id, bucket_id)
 
     def cached_bucket(self, name: str) -> BucketRecord | None:
         return self._buckets.cached(name)
@@ -249,8 +263,10 @@ class DjangoDirectory:
                 self._credentials.drop(key)
             case Changed.APP:
                 self._credentials.drop_where(lambda credential: str(credential.principal.app_id) == key)
+                self._apps.drop(key)
             case Changed.TENANT:
                 self._credentials.drop_where(lambda credential: str(credential.principal.tenant_id) == key)
+                self._apps.drop_where(lambda app: str(app.tenant_id) == key)
                 self._roles.drop_where(lambda role: str(role.tenant_id) == key)
                 self._buckets.drop_where(lambda bucket: str(bucket.tenant_id) == key)
             case Changed.ENCRYPTION_KEY:
@@ -262,6 +278,7 @@ class DjangoDirectory:
 
     def forget_all(self) -> None:
         self._credentials.clear()
+        self._apps.clear()
         self._roles.clear()
         self._buckets.clear()
         self._encryption_keys.clear()
@@ -270,6 +287,7 @@ class DjangoDirectory:
         """From now on changes are announced. What was read before may be outdated already."""
         self.forget_all()
         self._credentials.cap_age(float("inf"))
+        self._apps.cap_age(float("inf"))
         self._roles.cap_age(float("inf"))
         self._buckets.cap_age(float("inf"))
         self._encryption_keys.cap_age(float("inf"))
@@ -278,6 +296,7 @@ class DjangoDirectory:
         """Changes may be missed from now on: age alone must bound how wrong an answer can be."""
         self.forget_all()
         self._credentials.cap_age(DISCONNECTED_TTL_SECONDS)
+        self._apps.cap_age(DISCONNECTED_TTL_SECONDS)
         self._roles.cap_age(DISCONNECTED_TTL_SECONDS)
         self._buckets.cap_age(DISCONNECTED_TTL_SECONDS)
         self._encryption_keys.cap_age(DISCONNECTED_TTL_SECONDS)
@@ -303,6 +322,11 @@ def _visible_buckets() -> QuerySet[Bucket]:
 def load_bucket(name: str) -> BucketRecord | None:
     """In the caller's thread, from no cache."""
     row = _visible_buckets().filter(name=name).first()
+    return None if row is None else _bucket_record(row)
+
+
+def _load_bucket_by_id(bucket_id: int) -> BucketRecord | None:
+    row = _visible_buckets().filter(pk=bucket_id).first()
     return None if row is None else _bucket_record(row)
 
 

@@ -167,6 +167,7 @@ class DocumentKind(enum.StrEnum):
     INVENTORY = "inventory"
     LIFECYCLE = "lifecycle"
     LOGGING = "logging"
+    LOGGING_TARGET = "logging-target"  # Anvil's own: named by the id of another tenant's bucket that gets the logs
     METRICS = "metrics"
     NOTIFICATION = "notification"
     OWNERSHIP = "ownership"

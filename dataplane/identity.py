@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 
@@ -54,3 +54,7 @@ class Session:
     """Who is behind it, as was said once: sessions that are made from it keep that."""
     transitive_tags: tuple[str, ...] = ()
     """The keys of the tags that they keep too."""
+    policies: tuple[str, ...] | None = field(default=None, compare=False)
+    """The session policies, which together limit it. None means that nothing does."""
+    tags: Mapping[str, tuple[str, ...]] = field(default_factory=dict, compare=False)
+    """The session's own tags, which override those of the app or role."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,11 +10,13 @@ from pathlib import Path
 from anvil_site.configuration.options import Options
 from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import REGIONAL_ALIAS
+from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.cluster.peers import KnowPeers, region_transport
 from anvil_site.node.drives.database_room import reserves_by_device, room_for_rows
 from anvil_site.node.drives.store_watch import StoreWatch
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
+from control.directory import bucket_ids_of
 from dataplane.contracts import BlobRecord, Peer, RepairReason, StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
@@ -22,6 +24,7 @@ from dataplane.jobs.redundancy.repair_queue import RepairQueue
 from dataplane.metadata.journal.usage_rows import UsageRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.store import MetadataStore
+from dataplane.objects.reader import ObjectReader
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.store import ObjectStore
 from dataplane.shards.files import StoreDirectory
@@ -40,7 +43,8 @@ class Engine:
     own_stores: LocalTransport
     transport: ShardTransport
     """To all stores of the region; to the same as `own_stores` where the node is alone by its options."""
-    objects: ObjectStore
+    objects: ObjectReader
+    """The gateway and the native API get the writing half from `dataplane.objects.store.writable`."""
     stores: StoreWatch
     know_peers: KnowPeers
     """To be told which nodes of the region live, at first and whenever that changes."""
@@ -52,7 +56,7 @@ async def open_engine(
 ) -> AsyncIterator[Engine]:
     """Closing waits for commits and shards that are under way. `pool_size`: connections to the regional database.
 
-    `buckets_of` tells a worker the buckets of a tenant; without it no quota is kept, and no replica read.
+    A worker passes `buckets_of`, its own lookup of a tenant's buckets. Only a worker uses the read replica.
     """
     metadata = MetadataStore(
         urls_by_alias(options)[REGIONAL_ALIAS],
@@ -87,7 +91,7 @@ async def open_engine(
             class_profiles=dict(options.storage_class_profiles),
         ),
         require_room=room_for_rows(own_stores, _beside_database(options, node)),
-        quotas=None if buckets_of is None else QuotaKeeper(UsageRows(metadata.pool), buckets_of),
+        quotas=QuotaKeeper(UsageRows(metadata.pool), buckets_of or _buckets_in(options.region)),
     )
     try:
         await metadata.open()
@@ -106,6 +110,13 @@ async def open_engine(
             await region.close()
         own_stores.close()
         await metadata.close()
+
+
+def _buckets_in(region: str) -> BucketsOf:
+    async def buckets_of(tenant_id: int) -> Sequence[int]:
+        return await in_thread(bucket_ids_of, tenant_id, region)
+
+    return buckets_of
 
 
 def _beside_database(options: Options, node: RunningNode) -> int | None:

@@ -18,6 +18,7 @@ from dataplane.metadata.journal.event_rows import EventRows
 from dataplane.metadata.journal.usage_rows import UsageRows
 from dataplane.metadata.redundancy.replication_rows import ReplicationRows
 from dataplane.metadata.tasks.task_rows import TaskRows
+from dataplane.objects.store import writable
 from dataplane.tasks.registry import PeriodicJob, TaskKind
 from dataplane.usage.quotas import QuotaKeeper
 
@@ -50,6 +51,6 @@ def replication(
 
     quotas = QuotaKeeper(UsageRows(pool), buckets_of)
     buckets, rows = RegionBuckets(options.region), ReplicationRows(pool)
-    replicator = Replicator(buckets, engine.objects, rows, quotas, remote)
+    replicator = Replicator(buckets, writable(engine.objects), rows, quotas, remote)
     existing = ReplicateBucket(buckets, rows, TaskRows(pool, ""))
     return replicator.periodic_job(keeper, EventRows(pool, NAME)), [replicator.task_kind(), existing.task_kind()]

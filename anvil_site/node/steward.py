@@ -31,6 +31,7 @@ from anvil_site.databases.db_router import REGIONAL_ALIAS
 from anvil_site.databases.written_log import WrittenLog
 from anvil_site.node.access_logs import delivery_job
 from anvil_site.node.cluster.membership import Membership
+from anvil_site.node.delegation import open_delegation
 from anvil_site.node.document_words import document_words
 from anvil_site.node.drives.repair_pause import HealingReport
 from anvil_site.node.drives.repairs import open_repairs
@@ -67,6 +68,7 @@ from dataplane.metadata.statistics.statistics_rows import StatisticsRows
 from dataplane.metadata.tasks.lease_rows import LeaseLockMode, LeaseRows
 from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.metadata.uploads.upload_upkeep import UploadUpkeep
+from dataplane.objects.delegation import Delegates
 from dataplane.tasks.changes import Changes
 from dataplane.tasks.registry import REST_SECONDS, PeriodicJob, Registry, TaskKind
 from dataplane.tasks.worker import run_tasks
@@ -100,8 +102,8 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         reloaded.append(lambda fresh: passes.set_scrub_rate(fresh.scrub_bytes_per_second))
         repairs = await stack.enter_async_context(open_repairs(options, node, engine, leases=rows, keeper=keeper))
         reloaded.append(repairs.obey)
-        access_logs = stack.enter_context(delivery_job(options, engine, keeper))
-        event_jobs, event_tasks = _of_events(options, engine, keeper, stack)
+        delegation = await stack.enter_async_context(open_delegation(options, engine, node.node_id))
+        event_jobs, event_tasks = _of_events(options, engine, delegation.delegates, keeper, stack)
         uploads, journal = UploadUpkeep(pool), _journal(options, pool)
         tasks = steward_tasks(
             engine.metadata,
@@ -126,7 +128,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             *passes.periodic(),
             *repairs.periodic,
             lifecycle_job(options, pool, rows, keeper).periodic_job(),
-            access_logs,
+            delivery_job(options, delegation.log_delivery, keeper),
             *event_jobs,
             KeyUses(options.secret_keys[0], journal.latest_number, rows).periodic_job(keeper),
             *map(stack.enter_context, (relation_writers_job(), tenant_vectors_job(pool))),
@@ -140,7 +142,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
 
 
 def _of_events(
-    options: Options, engine: Engine, keeper: LeaseKeeper, stack: AsyncExitStack
+    options: Options, engine: Engine, delegates: Delegates, keeper: LeaseKeeper, stack: AsyncExitStack
 ) -> tuple[list[PeriodicJob], list[TaskKind]]:
     """What follows from changes of objects."""
     pool = engine.metadata.pool
@@ -149,7 +151,7 @@ def _of_events(
     stack.push_async_callback(remote.close)
     replicating, replicate = replication(options, engine, keeper, remote)
     embedding_jobs, embedding_tasks = stack.enter_context(embedding(options, pool))
-    projecting = projections_job(engine, keeper, stack)
+    projecting = projections_job(engine, delegates, keeper, stack)
     words = stack.enter_context(document_words(options, pool))
     indexing = IndexDocuments(pool, engine.objects, words, embeds=bool(embedding_tasks))
     jobs = [notifications, replicating, projecting, indexing.periodic_job(keeper), *embedding_jobs]

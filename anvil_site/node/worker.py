@@ -33,12 +33,12 @@ from anvil_site.health import HealthApplication, Readiness, database_check, memb
 from anvil_site.listener.grpc_server import GrpcServer, start_grpc
 from anvil_site.listener.limits import Limits, limits_for
 from anvil_site.listener.protocol import mux_protocol
-from anvil_site.node.access_logs import open_recorder
 from anvil_site.node.cluster.membership import Membership, unheard
 from anvil_site.node.cluster.membership_feed import feed_path, follow
 from anvil_site.node.cluster.peers import peer_application, peer_protocol
 from anvil_site.node.cluster.region_endpoints import RegionEndpoints
 from anvil_site.node.console_store import store_access
+from anvil_site.node.delegation import open_recorder
 from anvil_site.node.document_words import document_words
 from anvil_site.node.embeddings import embeddings_of
 from anvil_site.node.engine import Engine, open_engine
@@ -69,7 +69,7 @@ from dataplane.native.interceptors import native_interceptors
 from dataplane.native.interceptors.request_id import request_id as native_request_id
 from dataplane.native.services import native_services
 from dataplane.objects.long_reads import LOOKS_IN_A_GRACE
-from dataplane.objects.store import ObjectStore
+from dataplane.objects.store import ObjectStore, writable
 from dataplane.personaldb.groups import PersonalDbs
 from dataplane.personaldb.groups import installed as personaldb_is_installed
 from dataplane.search.searches import Searches
@@ -129,7 +129,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
                 socket_path,
                 relations=relations,
                 gateway=gateway,
-                objects=engine.objects,
+                objects=writable(engine.objects),
                 watches=watches,
                 leases=UserLeases(engine.metadata.pool),
             )
@@ -187,7 +187,7 @@ async def _open_gateway(
         await stack.enter_async_context(_beside(traffic.run(), "write-statistics"))
         services = Services(
             directory,
-            engine.objects,
+            writable(engine.objects),
             settings,
             accounts=await stack.enter_async_context(_open_accounts(options, directory)),
             access_logs=access_logs,

@@ -114,6 +114,11 @@ def is_public(acl: Acl) -> bool:
     return any(grant.grantee in _PUBLIC for grant in acl)
 
 
+def without_public(acl: Acl) -> Acl:
+    """Return the grants that remain under BlockPublicAcls."""
+    return tuple(grant for grant in acl if grant.grantee not in _PUBLIC)
+
+
 class Reach(enum.IntEnum):
     """How somebody is meant by an ACL, from the weaker to the stronger."""
 
@@ -153,6 +158,7 @@ _ON_BUCKETS: Final[Mapping[str, Permission]] = {
 _ON_OBJECTS: Final[Mapping[str, Permission]] = {
     "s3:GetObject": Permission.READ,
     "s3:GetObjectVersion": Permission.READ,
+    "s3:GetObjectVersionForReplication": Permission.READ,
     "s3:GetObjectAttributes": Permission.READ,
     "s3:GetObjectVersionAttributes": Permission.READ,
     "s3:GetObjectAcl": Permission.READ_ACP,

@@ -91,16 +91,15 @@ def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
 
 def session_credential(claims: SessionClaims, behind: Principal) -> Credential:
     """`behind`: the role, or the app whose credential asked for it, as they are now."""
-    policies = behind.policies
-    if claims.policies is not None:
-        own = policies if isinstance(policies, IdentityPolicies) else IdentityPolicies()
-        policies = own.limited(united(map(read_stored, claims.policies)))
-    principal = replace(
-        behind,
-        access_key=claims.access_key,
-        kind=claims.kind,
-        session=claims.session,
-        policies=policies,
-        tags={**behind.tags, **claims.tags},
-    )
+    session = replace(claims.session, policies=claims.policies, tags=claims.tags)
+    principal = replace(within_session(behind, session), access_key=claims.access_key, kind=claims.kind)
     return Credential(claims.access_key, claims.secret_key, principal)
+
+
+def within_session(identity: Principal, session: Session) -> Principal:
+    """Return an app or a role as limited by the session's policies, and with the session's tags."""
+    policies = identity.policies
+    if session.policies is not None:
+        own = policies if isinstance(policies, IdentityPolicies) else IdentityPolicies()
+        policies = own.limited(united(map(read_stored, session.policies)))
+    return replace(identity, session=session, policies=policies, tags={**identity.tags, **session.tags})

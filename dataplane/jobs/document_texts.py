@@ -13,7 +13,7 @@ from dataplane.indexes.analysis import vector
 from dataplane.indexes.file_kinds import HEAD_BYTES, FileKind, Promise, kind_of_file, kind_of_text, promise_of
 from dataplane.indexes.texts import MAX_BYTES, NoText, kind_of, text_of
 from dataplane.metadata.indexes.document_rows import UNREADABLE, Document
-from dataplane.objects.store import ObjectStore
+from dataplane.objects.reader import ObjectReader
 
 KEPT_CHARACTERS: Final = 64 * 1024
 """Of a text, for snippets."""
@@ -42,7 +42,7 @@ def may_have_text(version: ObjectVersion) -> bool:
 class DocumentTexts:
     """`files`: None where the libraries for them are not installed."""
 
-    def __init__(self, objects: ObjectStore, files: TextsOfFiles | None) -> None:
+    def __init__(self, objects: ObjectReader, files: TextsOfFiles | None) -> None:
         self._objects = objects
         self._files = files
         self._places = asyncio.Semaphore(AT_ONCE)

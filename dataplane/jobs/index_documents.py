@@ -32,7 +32,7 @@ from dataplane.metadata.listings.object_search import RowSearch
 from dataplane.metadata.tasks.lease_guard import write_under
 from dataplane.metadata.tasks.task_enqueue import enqueue
 from dataplane.metadata.versions.lookup import Lookup, current_batch
-from dataplane.objects.store import ObjectStore
+from dataplane.objects.reader import ObjectReader
 from dataplane.search.word_store import DatabaseWords, WordStore
 from dataplane.tasks.registry import REST_SECONDS, PeriodicJob
 from dataplane.tasks.waiting import end
@@ -75,7 +75,7 @@ Batch = Mapping[int, Changes]
 
 class IndexDocuments:
     def __init__(
-        self, pool: MetadataPool, objects: ObjectStore, words: WordStore | None = None, *, embeds: bool = False
+        self, pool: MetadataPool, objects: ObjectReader, words: WordStore | None = None, *, embeds: bool = False
     ) -> None:
         """`words`: None: they are in the database. `embeds`: whether documents also have vectors."""
         self._pool = pool

@@ -1,29 +1,29 @@
 """Writes the files that are derived from PersonalDB groups, whenever a group or the rights of a reader change.
 
-They are ordinary objects of its bucket: who may read the object may read the file. Must not know: who stores buckets.
+The files are ordinary objects of the group's bucket. They are written on behalf of the principal who defined them.
 """
 
 from __future__ import annotations
 
 import logging
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
 from typing import Final
 
 from dataplane import metrics
+from dataplane.access.mandates import owner_mandate, read_mandate
 from dataplane.authz.port import HeldPermissions
-from dataplane.contracts import BucketRecord, ObjectAttributes, ObjectHeaders
-from dataplane.errors import DomainError, InvalidArgument
+from dataplane.contracts import BucketRecord
+from dataplane.errors import BadInput, DomainError, InvalidArgument, Unavailable
 from dataplane.jobs.leased import LeaseKeeper
-from dataplane.jobs.projection_readers import find_readers
+from dataplane.jobs.projection_readers import Readers, find_readers
 from dataplane.leases.state import HeldLease
 from dataplane.metadata.personaldb.group_rows import Group, GroupRows
 from dataplane.metadata.personaldb.projection_rows import Projected
-from dataplane.objects.store import ObjectStore
-from dataplane.objects.whole_body import WholeBody
+from dataplane.objects.delegation import Delegate, Delegates
 from dataplane.personaldb.entries import read_statement
-from dataplane.personaldb.projections import Projections
+from dataplane.personaldb.projections import Definition, Projections
 from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
 
 logger = logging.getLogger(__name__)
@@ -31,43 +31,50 @@ logger = logging.getLogger(__name__)
 EVERY_SECONDS: Final = 2.0
 _READERS_AT_ONCE: Final = 20
 """Groups whose readers are looked up in a turn."""
-_ATTRIBUTES: Final = ObjectAttributes(headers=ObjectHeaders(content_type="application/vnd.sqlite3"))
-
-FindBucket = Callable[[int], Awaitable[BucketRecord | None]]
+RETRY_SECONDS: Final = 30.0
+"""How long files wait after they were refused, for example by a policy or a quota."""
+_CONTENT_TYPE: Final = "application/vnd.sqlite3"
 
 
 @dataclass(frozen=True, slots=True)
 class _Files:
-    """Of a group's bucket."""
+    """The objects of a group's bucket, as the author of the projections may read and write them."""
 
-    objects: ObjectStore
+    delegate: Delegate
     bucket: BucketRecord
     group: str
 
+    async def writable(self, definition: Definition) -> tuple[Definition, str | None]:
+        """Return the files that have a valid key, and what is wrong with the others.
+
+        Raise `AccessDenied` before any file is made unless the author may read the group and write all of them.
+        """
+        await self.delegate.require_read(self.bucket, self.group)
+        valid, fault = {}, None
+        for key, wanted in definition.items():
+            try:
+                await self.delegate.require_write(self.bucket, key)
+                valid[key] = wanted
+            except BadInput as error:  # Earlier releases accepted any key.
+                fault = str(error)
+        return valid, fault
+
     async def read(self, name: str) -> AsyncIterator[bytes | memoryview]:
-        version = await self.objects.open(self.bucket, f"{self.group}/{name}")
-        if version.seal is not None:
-            raise InvalidArgument("projection", name, "the group's changes are encrypted with a key of their own")
-        async for piece in self.objects.read(version, 0, version.size):
+        version = await self.delegate.open(self.bucket, f"{self.group}/{name}")
+        async for piece in self.delegate.read(version, 0, version.size):
             yield piece
 
     async def write(self, key: str, data: bytes) -> None:
-        await self.objects.put(self.bucket, key, WholeBody(data), replace(_ATTRIBUTES, owner=self.bucket.tenant_name))
+        await self.delegate.put(self.bucket, key, data, content_type=_CONTENT_TYPE)
 
 
 class ProjectPersonalDbs:
     def __init__(
-        self,
-        rows: GroupRows,
-        projections: Projections,
-        objects: ObjectStore,
-        bucket: FindBucket,
-        permissions: HeldPermissions,
+        self, rows: GroupRows, projections: Projections, delegates: Delegates, permissions: HeldPermissions
     ) -> None:
         self._rows = rows
         self._projections = projections
-        self._objects = objects
-        self._bucket = bucket
+        self._delegates = delegates
         self._permissions = permissions
         self._after = 0
         """The last group whose readers were looked up."""
@@ -87,15 +94,17 @@ class ProjectPersonalDbs:
         self._after = groups[-1][0] if len(groups) == _READERS_AT_ONCE else 0
         for group_id, bucket_id, name in groups:
             former = await self._rows.projections.get(group_id)
-            if (bucket := await self._bucket(bucket_id)) is not None:
+            if (bucket := await self._delegates.bucket(bucket_id)) is not None:
                 readers = await find_readers(self._permissions, bucket, name, former.definition)
                 if readers.fingerprint != former.readers:
-                    await self._rows.projections.reach(group_id, Projected(former.definition, 0))
+                    await self._rows.projections.reach(
+                        group_id, Projected(former.definition, 0, mandate=former.mandate)
+                    )
 
     async def run(self, _lease: HeldLease) -> None:
         for bucket_id, name in await self._rows.projections.due():
             try:
-                bucket = await self._bucket(bucket_id)
+                bucket = await self._delegates.bucket(bucket_id)
                 if bucket is not None:
                     await self._write(bucket, name, await self._rows.find(bucket_id, name))
             except DomainError as error:  # of the databases or the stores: the next time
@@ -105,13 +114,27 @@ class ProjectPersonalDbs:
         former = await self._rows.projections.get(group.id)
         missing = await self._rows.projections.first_missing(group.id, former.index)
         readers = await find_readers(self._permissions, bucket, name, former.definition)
-        files, fault = _Files(self._objects, bucket, name), readers.fault
         try:
-            await self._projections.write(group, former.definition, readers.shared, files.read, files.write)
-        except InvalidArgument as error:  # until the group or the definition changes
-            fault = str(error)
-        await self._rows.projections.reach(
-            group.id, Projected(former.definition, group.head_index, fault, readers.fingerprint)
-        )
+            fault = await self._write_files(bucket, name, group, former, readers)
+        except Unavailable:
+            raise
+        except DomainError as refusal:
+            await self._rows.projections.postpone(group.id, former, str(refusal), RETRY_SECONDS)
+            return
+        reached = replace(former, index=group.head_index, fault=fault, readers=readers.fingerprint)
+        await self._rows.projections.reach(group.id, reached)
         if missing is not None and former.index:
             metrics.PERSONALDB_LAG_SECONDS.set(time.time() - read_statement(missing).time / 1e6)
+
+    async def _write_files(
+        self, bucket: BucketRecord, name: str, group: Group, former: Projected, readers: Readers
+    ) -> str | None:
+        """Return the fault that lasts until the group or the definition changes, if there is one."""
+        mandate = owner_mandate(bucket) if former.mandate is None else read_mandate(former.mandate)
+        files = _Files(await self._delegates.acting_for(mandate), bucket, name)
+        definition, fault = await files.writable(former.definition)
+        try:
+            await self._projections.write(group, definition, readers.shared, files.read, files.write)
+        except InvalidArgument as error:
+            return str(error)
+        return fault or readers.fault

@@ -126,7 +126,7 @@ class Admitted(Protocol):
         """Of each object whether the caller may get it; `with_tags`: its tags too."""
         ...
 
-    async def new_attributes(self) -> ObjectAttributes:
+    async def new_attributes(self, size: int | None = None) -> ObjectAttributes:
         """Of the object that the headers describe: whose it is and how it is encrypted, too.
 
         Raises `InvalidArgument`, `MetadataTooLarge`.

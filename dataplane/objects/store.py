@@ -1,18 +1,18 @@
 """`ObjectStore`, the engine as its callers see it: one method per thing that can be done with objects.
 
-Composes the parts; decides nothing itself. Must not know: HTTP, gRPC, who asks and whether they may.
+It does not check who asks. An import contract therefore lets only the S3 gateway and the native API use its writes.
+Background work reads through `ObjectReader` and writes through `dataplane.objects.delegation`.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
 from dataplane.contracts import (
     NO_CONDITIONS,
     BucketRecord,
-    BucketState,
     Checksum,
     ChecksumAlgorithm,
     ChecksumType,
@@ -31,7 +31,7 @@ from dataplane.contracts import (
     WriteKind,
 )
 from dataplane.crypto.envelope import Envelope
-from dataplane.errors import DomainError, NoSuchBucket
+from dataplane.errors import DomainError
 from dataplane.guards import FormerPut, PutToken
 from dataplane.objects.commit import Committer
 from dataplane.objects.get import Reading
@@ -39,19 +39,20 @@ from dataplane.objects.ingest import Ingest
 from dataplane.objects.metadata_port import Metadata
 from dataplane.objects.multipart import Uploading
 from dataplane.objects.put import Putting
+from dataplane.objects.reader import ObjectReader
 from dataplane.objects.reread import Reread
 from dataplane.objects.results import PutResult
 from dataplane.objects.sealed import Seals, shown
 from dataplane.objects.settings import ObjectSettings
-from dataplane.pages import ObjectPage, PartPage, UploadPage, VersionPage
-from dataplane.ports import Body, Portion
+from dataplane.pages import PartPage, UploadPage
+from dataplane.ports import Body
 from dataplane.seals import ObjectSeal
 from dataplane.shards.reader import ShardReader
 from dataplane.shards.writer import ShardWriter
 from dataplane.usage.quotas import FREE, QuotaKeeper, Room
 
 
-class ObjectStore:
+class ObjectStore(ObjectReader):
     """One per process. Close it before the transport and the metadata that it was given."""
 
     def __init__(
@@ -65,18 +66,14 @@ class ObjectStore:
         require_room: Callable[[], Awaitable[None]] | None = None,
         quotas: QuotaKeeper | None = None,
     ) -> None:
-        """`require_room` raises `StorageFull` where the metadata has no room for more; deletes are not asked.
-
-        Without `quotas` none is kept: for what the store does by itself.
-        """
+        """`require_room` raises `StorageFull` where the metadata has no room for more; deletes are not asked."""
         settings = settings or ObjectSettings()
-        self._metadata = metadata
+        super().__init__(metadata, Reading(metadata, reader, envelope))
         self._require_room = require_room or _always_room
         self._quotas = quotas
         self._writer = writer
         self._digest_pool = ThreadPoolExecutor(settings.digest_threads, thread_name_prefix="digest")
         self._committer = Committer()
-        self._reading = Reading(metadata, reader, envelope)
         self.seals = Seals(envelope.object_keys)
         reread = Reread(self._reading, self._digest_pool)
         ingest = Ingest(writer, envelope, self._digest_pool, settings)
@@ -88,65 +85,6 @@ class ObjectStore:
         await self._committer.close()
         await self._writer.close()
         self._digest_pool.shutdown(wait=True)
-
-    # Reading
-
-    async def head(self, bucket: BucketRecord, key: str, version_id: str | None = None) -> ObjectVersion:
-        """The version without its content: neither inline body nor parts.
-
-        `version_id` None is the current one, "" the null version. Raises `NoSuchKey`, `NoSuchVersion`,
-        `MarkerNotAllowed`, `NoSuchBucket`.
-        """
-        return await self._reading.find(bucket, key, version_id, content=False)
-
-    async def open(
-        self, bucket: BucketRecord, key: str, version_id: str | None = None, *, wanted: Portion | None = None
-    ) -> ObjectVersion:
-        """As `head`, with what `read`, `inline_bytes` and `copy` need.
-
-        `wanted`: only these bytes will be read. It saves looking up the other parts of a multipart object.
-        """
-        return await self._reading.find(bucket, key, version_id, content=True, wanted=wanted)
-
-    def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
-        """The plain bytes [start, stop) of an opened version, verified, in pieces of at most one segment.
-
-        Close the iterator (`aclose`) where it is not read to its end. Let go of a piece before asking for the next,
-        which is then decrypted into warm memory. Raises `ObjectDamaged`, `EncryptionKeyMissing`.
-        """
-        return self._reading.read(version, start, stop)
-
-    async def keep_what_is_read(self) -> None:
-        """Lets shards that somebody is reading outlive their object; see `dataplane.objects.long_reads`."""
-        await self._reading.under_way.keep()
-
-    def inline_bytes(self, version: ObjectVersion) -> bytes:
-        """All plain bytes of an opened version whose `inline` is set; at once, on the loop."""
-        return self._reading.inline_bytes(version)
-
-    async def list_objects(
-        self, bucket: BucketRecord, *, prefix: str = "", delimiter: str = "", after: str = "", limit: int = 1000
-    ) -> ObjectPage:
-        return await self._metadata.list_objects(bucket, prefix=prefix, delimiter=delimiter, after=after, limit=limit)
-
-    async def list_versions(
-        self,
-        bucket: BucketRecord,
-        *,
-        prefix: str = "",
-        delimiter: str = "",
-        after_key: str = "",
-        after_version_id: str | None = None,
-        limit: int = 1000,
-    ) -> VersionPage:
-        return await self._metadata.list_versions(
-            bucket,
-            prefix=prefix,
-            delimiter=delimiter,
-            after_key=after_key,
-            after_version_id=after_version_id,
-            limit=limit,
-        )
 
     # Writing
 
@@ -363,13 +301,6 @@ class ObjectStore:
 
     # Buckets
 
-    async def bucket_state(self, bucket: BucketRecord) -> BucketState:
-        """Raises `NoSuchBucket` where the region does not know it (any more)."""
-        state = await self._metadata.bucket_state(bucket.id)
-        if state is None or state.deleted:
-            raise NoSuchBucket(bucket.name)
-        return state
-
     async def set_versioning(self, bucket: BucketRecord, versioning: Versioning) -> None:
         await self._metadata.set_versioning(bucket.id, versioning)
 
@@ -382,6 +313,12 @@ class ObjectStore:
         if bucket.quotas is None or self._quotas is None:
             return FREE
         return self._quotas.room(bucket, objects=objects, size=size)
+
+
+def writable(objects: ObjectReader) -> ObjectStore:
+    """Return the whole engine. An import contract limits this module to the code that authorizes writes."""
+    assert isinstance(objects, ObjectStore), "every reader is part of a store"
+    return objects
 
 
 async def _always_room() -> None:

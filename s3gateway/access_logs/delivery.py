@@ -8,15 +8,14 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Iterable
-from dataclasses import replace
+from collections.abc import Awaitable, Callable, Iterable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
 from dataplane import metrics
-from dataplane.contracts import BucketRecord, ObjectAttributes, ObjectHeaders
+from dataplane.contracts import BucketRecord, DocumentKind
+from dataplane.errors import BadInput
 from dataplane.log_lines import Destination, Source
-from dataplane.objects.whole_body import WholeBody
 from dataplane.ports import Directory
 from s3gateway.access_logs.permission import SERVICE, may_receive_logs
 from s3gateway.authorization.policies import rules_of
@@ -24,13 +23,14 @@ from s3gateway.shapes.rules.logging_rule import UNIQUE_CHARACTERS, allows_keys, 
 
 if TYPE_CHECKING:
     from dataplane.metadata.journal.access_log_rows import AccessLogRows
-    from dataplane.objects.store import ObjectStore
 
 logger = logging.getLogger(__name__)
 
 ROWS_AT_ONCE: Final = 5_000
 """Of one object: some ten megabytes at the most. The next object follows at once."""
-_ATTRIBUTES: Final = ObjectAttributes(headers=ObjectHeaders(content_type="text/plain"))
+
+PutLog = Callable[[BucketRecord, str, bytes], Awaitable[None]]
+"""Stores a log object through the steps of PutObject."""
 
 
 class TargetRefusesError(Exception):
@@ -38,11 +38,14 @@ class TargetRefusesError(Exception):
 
 
 class LogDelivery:
-    def __init__(self, rows: AccessLogRows, directory: Directory, objects: ObjectStore, *, region: str) -> None:
+    def __init__(self, rows: AccessLogRows, directory: Directory, put: PutLog, *, region: str) -> None:
         self._rows = rows
         self._directory = directory
-        self._objects = objects
+        self._put = put
         self._region = region
+
+    async def is_due(self) -> bool:
+        return bool(await self._rows.due(limit=1))
 
     async def deliver_due(self) -> None:
         """All that has waited long enough."""
@@ -52,6 +55,9 @@ class LogDelivery:
                     await self.deliver(destination)
                 except TargetRefusesError as error:
                     logger.warning("Access logs dropped", extra={"reason": str(error)})
+                except BadInput as error:  # For example, the key of the target's default encryption is disabled.
+                    reason = {"bucket": destination.target_bucket, "reason": str(error)}
+                    logger.warning("Access logs wait for their target bucket", extra=reason)
 
     async def deliver(self, destination: Destination, *, even_for: Source | None = None) -> str | None:
         """The key of the last object made; None where nothing waited.
@@ -92,13 +98,20 @@ class LogDelivery:
         if target is None or target.region != self._region or not allows_keys(destination):
             return None, set()
         rules, owner = await rules_of(self._directory, target), target.tenant_name
-        return target, {source for source in sources if may_receive_logs(rules, owner, destination, source)}
+        allowed = [source for source in sources if may_receive_logs(rules, owner, destination, source)]
+        return target, {source for source in allowed if source.owner == owner or await self._chose(source, target)}
+
+    async def _chose(self, source: Source, target: BucketRecord) -> bool:
+        """Return whether the source's owner chose this very bucket of another tenant, and not a former namesake."""
+        bucket = await self._directory.bucket(source.bucket)
+        if bucket is None or bucket.tenant_name != source.owner:
+            return False
+        return await self._directory.read_document(bucket, DocumentKind.LOGGING_TARGET, str(target.id)) is not None
 
     async def _store(self, target: BucketRecord, destination: Destination, text: str) -> str:
         now = datetime.now(UTC)
         key = object_key(destination, now, _unique(now))
-        attributes = replace(_ATTRIBUTES, owner=target.tenant_name)
-        await self._objects.put(target, key, WholeBody(text.encode()), attributes)
+        await self._put(target, key, text.encode())
         metrics.ACCESS_LOG_OBJECTS.labels("delivered").inc()
         return key
 
@@ -112,5 +125,6 @@ def _refusal(destination: Destination, sources: Iterable[Source]) -> TargetRefus
     names = ", ".join(sorted(source.bucket for source in sources))
     return TargetRefusesError(
         f"Logging bucket '{destination.target_bucket}' does not exist here, or neither its ACL nor its policy allows "
-        f"{SERVICE} to put logs of {names} below '{destination.prefix}'."
+        f"{SERVICE} to put logs of {names} below '{destination.prefix}', or another tenant has created it since the "
+        "logging configuration was put."
     )

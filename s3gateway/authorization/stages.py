@@ -47,7 +47,7 @@ from s3gateway.routing.spec import Operation, Scope, Support
 if TYPE_CHECKING:
     from dataplane.authz.port import HeldPermissions
     from dataplane.objects.partial_listing import Visible
-    from dataplane.objects.store import ObjectStore
+    from dataplane.objects.reader import ObjectReader
     from dataplane.ports import Directory
     from s3gateway.authorization.context import RequestContext
     from s3gateway.settings import GatewaySettings
@@ -93,7 +93,7 @@ class Sources(Protocol):
     @property
     def directory(self) -> Directory: ...
     @property
-    def objects(self) -> ObjectStore: ...
+    def objects(self) -> ObjectReader: ...
     @property
     def settings(self) -> GatewaySettings: ...
     @property
@@ -185,6 +185,12 @@ class Authorization:
         bucket, resource = access.bucket, access.resource
         ruling = self._evaluate(access.policy_actions, resource, bucket, known=access.known)
         return self._allows(decide(self._caller(access.action, resource), access.action, resource, bucket, ruling))
+
+    def denies(self, access: Access) -> bool:
+        """Return whether a policy explicitly denies the access, as opposed to nothing allowing it."""
+        ruling = self._evaluate(access.policy_actions, access.resource, access.bucket, known=access.known)
+        decision = decide(self._context.principal, access.action, access.resource, access.bucket, ruling)
+        return decision.reason in (Reason.POLICY_DENIES, Reason.IDENTITY_DENIES)
 
     async def allows(self, access: Access) -> bool:
         """As `may`, and where that refuses, the relationships are asked."""

@@ -78,3 +78,14 @@ class RequestStream:
         """Returns when the client is gone (or the reply is complete). Only once nothing of the body is missing."""
         while (await self._receive())["type"] == "http.request":
             pass
+
+
+def no_body() -> RequestStream:
+    """Return the stream of a call that did not arrive as an HTTP request."""
+    stream = RequestStream(_disconnected)
+    stream.finished = True
+    return stream
+
+
+async def _disconnected() -> Message:
+    return {"type": "http.disconnect"}

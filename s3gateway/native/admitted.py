@@ -19,18 +19,19 @@ from dataplane.search.searches import Page, Searches
 from s3gateway.admission.memory import memory_of_reply, memory_of_stream
 from s3gateway.authorization.context import RequestContext
 from s3gateway.native.refusals import raise_refusal, refusing, to_domain_error
-from s3gateway.operations.asked_acl import new_attributes, new_bucket_documents
+from s3gateway.operations.asked_acl import new_bucket_documents
 from s3gateway.operations.bucket_search import page_of, readable, searches_of
 from s3gateway.operations.buckets import delete_bucket, usable_buckets
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import read_target
 from s3gateway.operations.links import is_link, seen_through
+from s3gateway.operations.new_object import new_object
 from s3gateway.operations.object_copy import plan_copy
 from s3gateway.operations.object_delete import refused_deletions
 from s3gateway.operations.object_list import visible_page
 from s3gateway.operations.object_restore import require_restored
 from s3gateway.operations.personaldb import GroupOfCall
-from s3gateway.operations.sealing import asks_for_seal, is_customers, sealed, unsealed, unsealed_upload
+from s3gateway.operations.sealing import is_customers, unsealed, unsealed_upload
 from s3gateway.operations.subrequest_log import SubrequestKind, failed, log_subrequests, read_of
 from s3gateway.routing.addressing import check_key
 
@@ -151,12 +152,10 @@ class AdmittedCall:
     async def may_read(self, versions: Sequence[ObjectVersion], with_tags: bool) -> Sequence[bool]:
         return await readable(self._call, versions, with_tags=with_tags)
 
-    async def new_attributes(self) -> ObjectAttributes:
+    async def new_attributes(self, size: int | None = None) -> ObjectAttributes:
         call = self._call
-        headers = call.request.headers
         try:
-            attributes = await new_attributes(call, headers)
-            return await sealed(call, headers, attributes) if asks_for_seal(headers, call.bucket) else attributes
+            return await new_object(call, call.request.headers, size=size)
         except Exception as error:
             raise_refusal(call, error)
             raise

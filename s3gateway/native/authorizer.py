@@ -25,7 +25,7 @@ from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
-from s3gateway.http.stream import Message, RequestStream
+from s3gateway.http.stream import no_body
 from s3gateway.native.admitted import AdmittedCall
 from s3gateway.native.refusals import raise_refusal, refusing
 from s3gateway.operations.call import Call
@@ -107,9 +107,7 @@ class NativeAuthorizer:
         context = RequestContext(
             caller.request_id, request, operation, wanted.bucket, wanted.key, principal=caller.principal
         )
-        stream = RequestStream(_nothing)
-        stream.finished = True
-        return Call(context, self._services, stream, flight)
+        return Call(context, self._services, no_body(), flight)
 
 
 class _Admission:
@@ -185,8 +183,3 @@ class _Admission:
             if authorizer.access_logs is not None:
                 outcome.sent_bytes = self._admitted.sent_bytes
                 authorizer.access_logs.note(self._call.context, outcome, self._admitted.received_bytes)
-
-
-async def _nothing() -> Message:
-    """Bodies of native calls do not come by HTTP."""
-    return {"type": "http.disconnect"}

@@ -38,8 +38,9 @@ async def get_bucket_logging(call: Call) -> Response:
 async def put_bucket_logging(call: Call) -> Response:
     """PutBucketLogging: 200. What was logged by another rule until now is delivered by that one first."""
     rule = parse_logging(await call.xml_body())
-    if rule is not None:
-        await _check_target(call, rule)
+    target = None if rule is None else await _check_target(call, rule)
+    if target is not None and target.tenant_id != call.bucket.tenant_id:
+        await call.store_document(DocumentKind.LOGGING_TARGET, target.name.encode(), str(target.id))
     before = await rule_of(call.directory, call.bucket)
     if rule == before:
         return Response(200)
@@ -47,6 +48,9 @@ async def put_bucket_logging(call: Call) -> Response:
     if before is None:
         return Response(200)
     key = await _flushed(call, before, even_empty=rule is not None and before.extended)
+    for target_id, _ in await call.directory.list_documents(call.bucket, DocumentKind.LOGGING_TARGET):
+        if target is None or target_id != str(target.id):
+            await call.store_document(DocumentKind.LOGGING_TARGET, None, target_id)
     return xml_response(flushed_document("PutBucketLoggingOutput", key)) if before.extended else Response(200)
 
 
@@ -88,7 +92,7 @@ def _logs(call: Call) -> AccessLogs:
     return call.services.access_logs
 
 
-async def _check_target(call: Call, rule: LoggingRule) -> None:
+async def _check_target(call: Call, rule: LoggingRule) -> BucketRecord:
     """The policy that lets logs into a bucket of one's own may come later, as at AWS. Others' must be there."""
     source, target = call.bucket, await call.directory.bucket(rule.target_bucket)
     if call.tenant_id != source.tenant_id:
@@ -109,6 +113,7 @@ async def _check_target(call: Call, rule: LoggingRule) -> None:
         raise _unfit(rule, "its requesters pay")
     if target.tenant_id != source.tenant_id:
         await _require_permission(call, target, rule)
+    return target
 
 
 async def _require_permission(call: Call, target: BucketRecord, rule: LoggingRule) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
+from dataplane.access.mandates import Mandate, mandate_of
 from dataplane.access.rules import PublicAccessBlock
 from dataplane.contracts import BucketRecord, DocumentKind, ObjectVersion
 from dataplane.errors import MarkerNotAllowed, NoSuchKey
@@ -18,6 +19,7 @@ from s3gateway.authorization.context import RequestContext
 from s3gateway.authorization.stages import Authorization
 from s3gateway.body.reader import RequestBody, open_body
 from s3gateway.error_map import marker_refused
+from s3gateway.http.client_address import origin_of
 from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import named_version
 from s3gateway.http.request import S3Request
@@ -95,6 +97,12 @@ class Call:
         """Who does it, for the audit trail."""
         principal = self.context.principal
         return "anonymous" if principal is None else principal.actor
+
+    @property
+    def mandate(self) -> Mandate:
+        """Return the record of the caller that is stored with work which the node does later."""
+        origin = origin_of(self.request, self.settings.trusted_proxies)
+        return mandate_of(self.context.principal, address=origin.address, secure=bool(origin.secure))
 
     @property
     def body(self) -> RequestBody:

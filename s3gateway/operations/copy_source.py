@@ -16,6 +16,7 @@ from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.contracts import BucketRecord, DocumentKind, ObjectVersion
 from dataplane.errors import BrokenLink, MarkerNotAllowed, NotFound
 from dataplane.ports import Portion
+from s3gateway.access_logs.lines import SubrequestKind
 from s3gateway.authorization.bucket_lookup import EXPECTED_SOURCE_OWNER, check_expected_owner
 from s3gateway.authorization.condition_values import Known
 from s3gateway.authorization.context import CopiedObject
@@ -27,6 +28,7 @@ from s3gateway.operations.call import Call
 from s3gateway.operations.links import is_link, target_name
 from s3gateway.operations.object_headers import names_version
 from s3gateway.operations.sealing import unsealed
+from s3gateway.operations.subrequest_log import failed, log_subrequests, read_of
 from s3gateway.routing.addressing import parse_copy_source
 from s3gateway.shapes.encryption import COPY_SOURCE_CUSTOMER
 
@@ -151,13 +153,17 @@ async def read_target(
     call: Call, bucket: BucketRecord, link: ObjectVersion, *, with_content: bool = True, wanted: Portion | None = None
 ) -> ObjectVersion:
     """What `link` points to, as `read_source` gives it. Raises `BrokenLink`, and AccessDenied."""
-    key, version_text = target_name(bucket.name, link)
+    key, version_text = target_name(bucket.name, link.key, link.user_metadata)
     try:
         target = await read_source(call, bucket, key, version_text, with_content=with_content, wanted=wanted)
-    except NotFound:
+    except (NotFound, S3Error) as error:
+        await log_subrequests(call, bucket, [failed(SubrequestKind.LINK_TARGET, key, error)])
+        if isinstance(error, S3Error):
+            raise
         raise BrokenLink(link.key, key, "does not exist") from None
     if is_link(target):
         raise BrokenLink(link.key, key, "is a link itself")
+    await log_subrequests(call, bucket, [read_of(SubrequestKind.LINK_TARGET, target)])
     return target
 
 

@@ -7,6 +7,7 @@ circles. What does not read the content is about the link itself: it is deleted,
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
@@ -22,13 +23,13 @@ def is_link(version: ObjectVersion) -> bool:
     return not version.size and LINK in version.user_metadata
 
 
-def target_name(bucket: str, link: ObjectVersion) -> tuple[str, str | None]:
-    """Key and version id. Raises `BrokenLink`."""
-    text = link.user_metadata[LINK]
+def target_name(bucket: str, link_key: str, metadata: Mapping[str, str]) -> tuple[str, str | None]:
+    """Return the key and the version id that a link's metadata names. Raises `BrokenLink`."""
+    text = metadata[LINK]
     try:
         _, key, version_id = parse_copy_source(f"{bucket}/{text}")
     except S3Error:
-        raise BrokenLink(link.key, text, "is no key") from None
+        raise BrokenLink(link_key, text, "is no key") from None
     return key, version_id
 
 

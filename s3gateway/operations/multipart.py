@@ -32,13 +32,13 @@ from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.preconditions import write_conditions
 from s3gateway.http.request import header_text
 from s3gateway.http.response import Headers, Response, xml_response
-from s3gateway.operations.asked_acl import new_attributes
 from s3gateway.operations.bucket_lifecycle import abort_headers, expiration_headers
 from s3gateway.operations.call import Call
 from s3gateway.operations.completion import answer_patiently
+from s3gateway.operations.new_object import new_object
 from s3gateway.operations.object_headers import checksum_headers, encryption_headers, written_version_headers
 from s3gateway.operations.replicas import replica_of
-from s3gateway.operations.sealing import is_customers, sealed, unsealed, unsealed_upload
+from s3gateway.operations.sealing import is_customers, unsealed, unsealed_upload
 from s3gateway.shapes.encryption import CUSTOMER_ALGORITHM
 from s3gateway.shapes.multipart import (
     MAX_PART_NUMBER,
@@ -58,11 +58,10 @@ _NO_VALUES: Final = frozenset((b"x-amz-checksum-algorithm", b"x-amz-checksum-typ
 async def create_multipart_upload(call: Call) -> Response:
     """CreateMultipartUpload: attributes are fixed here, bytes follow."""
     headers = call.request.headers
-    attributes = await new_attributes(call, headers)
+    attributes = await new_object(call, headers, size=None)
     asked = upload_checksum(
         call.request.header(b"x-amz-checksum-algorithm") or "", call.request.header(b"x-amz-checksum-type") or ""
     )
-    attributes = await sealed(call, headers, attributes)
     algorithm: ChecksumAlgorithm | None = DEFAULT_ALGORITHM
     kind: ChecksumType | None = ChecksumType.FULL_OBJECT
     if asked is not None:

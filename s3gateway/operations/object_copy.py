@@ -20,9 +20,10 @@ from s3gateway.operations.asked_acl import new_attributes
 from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import MAX_COPY_BYTES, CopySource, open_copy_source, require_tagging, too_large
+from s3gateway.operations.new_object import admit_object
 from s3gateway.operations.object_headers import encryption_headers, is_encrypted, written_version_headers
 from s3gateway.operations.object_restore import require_restored_source
-from s3gateway.operations.sealing import asks_for_seal, sealed
+from s3gateway.operations.sealing import asks_for_seal
 from s3gateway.shapes.copying import copy_document
 
 _METADATA_DIRECTIVE = b"x-amz-metadata-directive"
@@ -93,7 +94,7 @@ async def plan_copy(call: Call) -> PlannedCopy:
     if source.version.tags and not replace_tags:
         await require_tagging(call, source)
     attributes = _attributes(asked, source, replace_metadata=replace_metadata, replace_tags=replace_tags)
-    attributes = await sealed(call, headers, attributes, source=source.version)
+    attributes = await admit_object(call, headers, attributes, size=source.version.size, source=source.version)
     if algorithm is not None or becomes_encrypted or (attributes.seal is None) != (source.version.seal is None):
         # All of it may have to be read: for a new checksum, or to be encrypted anew.
         await call.hold(memory_of_copy(source.version.size, call.settings))

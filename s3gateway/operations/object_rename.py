@@ -36,6 +36,8 @@ from s3gateway.operations.copy_source import (
     require_tagging,
     spellings,
 )
+from s3gateway.operations.links import is_link
+from s3gateway.operations.new_object import require_link_target
 from s3gateway.operations.sealing import resealed
 from s3gateway.routing.addressing import check_key
 
@@ -60,6 +62,8 @@ async def rename_object(call: Call) -> Response:
         await require_tagging(call, CopySource(bucket, version, named_version=False))
     if version.acl:
         await call.authorization.require(Access(OBJECT_WRITE, ("s3:PutObjectAcl",), bucket, call.key, NOTHING_MORE))
+    if is_link(version):
+        await require_link_target(call, version.user_metadata)
     require_conditions(call, version, OF_RENAME_SOURCE)
     seal = await resealed(call, version, call.key)
     conditions = read_conditions(headers) or NO_READ_CONDITIONS

@@ -9,13 +9,12 @@ from __future__ import annotations
 from dataplane.contracts import DocumentKind
 from s3gateway.http.preconditions import write_conditions
 from s3gateway.http.response import Response
-from s3gateway.operations.asked_acl import new_attributes
 from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.call import Call
+from s3gateway.operations.new_object import new_object
 from s3gateway.operations.object_extract import EXTRACT, asks_to_extract, extract_archive
 from s3gateway.operations.object_headers import stored_headers
 from s3gateway.operations.replicas import IMPORT, REPLICA, replica_of
-from s3gateway.operations.sealing import asks_for_seal, sealed
 
 
 async def put_object(call: Call) -> Response:
@@ -23,13 +22,11 @@ async def put_object(call: Call) -> Response:
     headers = call.request.headers
     if EXTRACT in headers and asks_to_extract(headers):
         return await extract_archive(call)
-    attributes = await new_attributes(call, headers)
-    if asks_for_seal(headers, call.bucket):
-        attributes = await sealed(call, headers, attributes)
+    body = call.body
+    attributes = await new_object(call, headers, size=body.length)
     conditions = write_conditions(headers)
     if REPLICA in headers or IMPORT in headers:
         conditions = await replica_of(call, conditions)
-    body = call.body
     body.expect_object()
     result = await call.objects.put(call.bucket, call.key, body, attributes, conditions)
     encrypts = call.settings.encrypts_at_rest

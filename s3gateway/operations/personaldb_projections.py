@@ -6,25 +6,33 @@
 from __future__ import annotations
 
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
+from dataplane.access.mandates import write_mandate
 from dataplane.metadata.personaldb.group_rows import Group, GroupRows
 from dataplane.personaldb.entries import MAX_INLINE_BYTES
 from dataplane.personaldb.projections import read_definition
 from s3gateway.authorization.stages import Access
-from s3gateway.http.errors import S3Error
+from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.response import Response
 from s3gateway.operations.bucket_search import json_response
 from s3gateway.operations.call import Call
+from s3gateway.routing.addressing import check_key
 
 
 async def put_personal_db_projections(call: Call) -> Response:
-    """All of the group's; `{}` ends them, and leaves the files. Whoever may read the group and write these objects."""
+    """Replace the group's projections. `{}` ends them and leaves the files.
+
+    The caller must be allowed to read the group and to write the files, now and each time that the files are written.
+    """
     rows = _rows(call)
     definition = read_definition(await call.body.read_all(MAX_INLINE_BYTES))
     await call.authorization.require(Access(OBJECT_READ, ("s3:GetObject",), call.bucket, call.key))
     for key in definition:
+        if not key:
+            raise invalid_argument("key", key, "The key of a projection cannot be empty.")
+        check_key(key)
         await call.authorization.require(Access(OBJECT_WRITE, ("s3:PutObject",), call.bucket, key))
     group = await rows.find(call.bucket.id, call.key)
-    await rows.projections.set(group.id, definition)
+    await rows.projections.set(group.id, definition, write_mandate(call.mandate))
     await call.audit("personaldb.project", {"files": sorted(definition)})
     return await _told(rows, group)
 

@@ -30,8 +30,8 @@ from s3gateway.http.response import Headers, Response, xml_response
 from s3gateway.operations.asked_acl import new_attributes
 from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.call import Call
+from s3gateway.operations.new_object import admit_object
 from s3gateway.operations.object_headers import stored_headers
-from s3gateway.operations.sealing import sealed
 from s3gateway.routing.addressing import check_key
 from s3gateway.shapes.multipart import object_location
 from s3gateway.shapes.tagging import parse_tagging
@@ -77,7 +77,7 @@ async def post_object(call: Call) -> Response:
     attributes = await new_attributes(call, headers)
     if tags is not None:
         attributes = replace(attributes, tags=tags)
-    attributes = await sealed(call, headers, attributes)
+    attributes = await admit_object(call, headers, attributes, size=None)
     body = open_file(form, headers, call.settings)
     body.expect_object()
     conditions = write_conditions(call.request.headers)

@@ -48,6 +48,10 @@ class PersonalDbGroupRow(models.Model):
     """A hash of what relationships allowed their readers then."""
     projection_fault = models.TextField(null=True)
     """Why they could not be written."""
+    projection_mandate = models.JSONField(null=True)
+    """Who defined them, as `dataplane.access.mandates` writes it. None for a definition of an earlier release."""
+    projection_retry_at = models.DateTimeField(null=True)
+    """When files that were refused are tried again."""
 
     class Meta:
         db_table = "personaldb_group"

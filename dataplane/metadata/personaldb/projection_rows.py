@@ -14,20 +14,22 @@ _AT_ONCE: Final = 100
 SET = statement(
     f"""
     UPDATE {PERSONALDB_GROUP}
-    SET projections = %(definition)s::text::jsonb, projected_index = 0, projection_fault = NULL
+    SET projections = %(definition)s::text::jsonb, projected_index = 0, projection_fault = NULL,
+        projection_mandate = %(mandate)s::text::jsonb, projection_retry_at = NULL
     WHERE id = %(group_id)s::bigint
     """
 )
 GET = statement(
     f"""
-    SELECT projections, projected_index, projection_fault, projected_readers FROM {PERSONALDB_GROUP}
-    WHERE id = %(group_id)s::bigint
+    SELECT projections, projected_index, projection_fault, projected_readers, projection_mandate
+    FROM {PERSONALDB_GROUP} WHERE id = %(group_id)s::bigint
     """
 )
 DUE = statement(
     f"""
     SELECT bucket_id, name FROM {PERSONALDB_GROUP}
     WHERE projections IS NOT NULL AND projected_index < head_index AND bucket_id IS NOT NULL
+        AND (projection_retry_at IS NULL OR projection_retry_at <= now())
     ORDER BY id LIMIT {_AT_ONCE}
     """
 )
@@ -43,6 +45,15 @@ REACH = statement(
     UPDATE {PERSONALDB_GROUP}
     SET projected_index = %(index)s::bigint, projection_fault = %(fault)s::text, projected_readers = %(readers)s::text
     WHERE id = %(group_id)s::bigint AND projections = %(definition)s::text::jsonb
+        AND projection_mandate IS NOT DISTINCT FROM %(mandate)s::text::jsonb
+    """
+)
+POSTPONE = statement(
+    f"""
+    UPDATE {PERSONALDB_GROUP}
+    SET projection_fault = %(fault)s::text, projection_retry_at = now() + make_interval(secs => %(seconds)s::float8)
+    WHERE id = %(group_id)s::bigint AND projections = %(definition)s::text::jsonb
+        AND projection_mandate IS NOT DISTINCT FROM %(mandate)s::text::jsonb
     """
 )
 FIRST_MISSING = statement(
@@ -60,19 +71,21 @@ class Projected:
     fault: str | None = None
     readers: str | None = None
     """Fingerprint of what relationships allowed their readers; None where they have none."""
+    mandate: dict[str, Any] | None = None
+    """Who defined the files. None for a definition of an earlier release."""
 
 
 class ProjectionRows:
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
-    async def set(self, group_id: int, definition: dict[str, Any]) -> None:
+    async def set(self, group_id: int, definition: dict[str, Any], mandate: dict[str, Any]) -> None:
         text = json.dumps(definition) if definition else None
-        await self._pool.execute(SET, {"group_id": group_id, "definition": text})
+        await self._pool.execute(SET, {"group_id": group_id, "definition": text, "mandate": json.dumps(mandate)})
 
     async def get(self, group_id: int) -> Projected:
-        for definition, index, fault, readers in await self._pool.read(GET, {"group_id": group_id}):
-            return Projected(definition or {}, index, fault, readers)
+        for definition, index, fault, readers, mandate in await self._pool.read(GET, {"group_id": group_id}):
+            return Projected(definition or {}, index, fault, readers, mandate)
         return Projected({}, 0)
 
     async def due(self) -> list[tuple[int, str]]:
@@ -86,10 +99,20 @@ class ProjectionRows:
 
     async def reach(self, group_id: int, projected: Projected) -> None:
         """Unless the definition is another one by now."""
-        given = {"definition": json.dumps(projected.definition), "index": projected.index, "fault": projected.fault}
-        await self._pool.execute(REACH, {"group_id": group_id, "readers": projected.readers, **given})
+        given = {"index": projected.index, "fault": projected.fault, "readers": projected.readers}
+        await self._pool.execute(REACH, {**_unchanged(group_id, projected), **given})
+
+    async def postpone(self, group_id: int, projected: Projected, fault: str, seconds: float) -> None:
+        """Record why the files were refused, and leave them behind the group until they are tried again."""
+        await self._pool.execute(POSTPONE, {**_unchanged(group_id, projected), "fault": fault, "seconds": seconds})
 
     async def first_missing(self, group_id: int, index: int) -> str | None:
         """The statement of the first entry that the files lack."""
         rows = await self._pool.read(FIRST_MISSING, {"group_id": group_id, "index": index})
         return str(rows[0][0]) if rows else None
+
+
+def _unchanged(group_id: int, projected: Projected) -> dict[str, Any]:
+    """Return the parameters that match the group only if nobody has put another definition since `projected`."""
+    mandate = None if projected.mandate is None else json.dumps(projected.mandate)
+    return {"group_id": group_id, "definition": json.dumps(projected.definition), "mandate": mandate}

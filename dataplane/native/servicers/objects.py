@@ -47,7 +47,7 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
         wanted = Wanted(caller, "PutObject", header.bucket, header.key, headers=values.headers_of_put(header))
         async with self._authorizer.admit(wanted) as admitted:
             body = MessageBody(first, requests, admitted)
-            attributes = await admitted.new_attributes()
+            attributes = await admitted.new_attributes(body.length)
             if token is not None and (former := await self._objects.former_put(admitted.bucket, token)) is not None:
                 return values.put_message(former, await change_of(admitted))
             await admitted.hold_for_write(body.length)

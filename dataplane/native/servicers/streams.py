@@ -147,7 +147,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
         async with self._authorizer.admit(first) as reading, self._authorizer.admit(wanted) as writing:
             await reading.hold(READS_AT_ONCE * values.MAX_PIECE_BYTES)
             await writing.hold_for_write(end.offset)
-            attributes = await writing.new_attributes()
+            attributes = await writing.new_attributes(end.offset)
             async with aclosing(self._pieces(reading, key)) as pieces:
                 body = MessageBody(objects_pb2.PutObjectRequest(header=described), pieces, writing)
                 await self._objects.put(writing.bucket, key, body, attributes)

@@ -1,0 +1,61 @@
+"""Connects background work to the gateway's write path, and records access logs for both kinds of process."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import NamedTuple
+
+from anvil_site.configuration.options import Options
+from anvil_site.node.engine import Engine
+from control.deployment import installed
+from control.directory import DjangoDirectory
+from control.relations.adapter import DjangoPermissions
+from dataplane.metadata.journal.access_log_rows import AccessLogRows
+from dataplane.objects.delegation import Delegates
+from dataplane.objects.store import writable
+from s3gateway.access_logs.delivery import LogDelivery
+from s3gateway.access_logs.recorder import AccessLogs
+from s3gateway.delegation.delegates import GatewayDelegates
+from s3gateway.services import Services
+from s3gateway.settings import GatewaySettings
+
+
+class Delegation(NamedTuple):
+    delegates: Delegates
+    log_delivery: LogDelivery
+
+
+def open_recorder(
+    options: Options, engine: Engine, directory: DjangoDirectory, settings: GatewaySettings
+) -> AccessLogs:
+    """Return the access log recorder of a process. Close it before the engine and the directory."""
+    rows = AccessLogRows(engine.metadata.pool)
+    delegates = GatewayDelegates(Services(directory, writable(engine.objects), settings), directory)
+    delivery = LogDelivery(rows, directory, delegates.put_access_log, region=options.region)
+    return AccessLogs(rows, directory, delivery, settings, roll_seconds=round(options.access_log_roll_seconds))
+
+
+@asynccontextmanager
+async def open_delegation(options: Options, engine: Engine, node_id: str) -> AsyncIterator[Delegation]:
+    """Yield the steward's write path. Its directory gets no change notifications, so it caches for one second."""
+    deployment = installed()
+    directory = DjangoDirectory(
+        key_ring=deployment.key_ring, regional=deployment.regional, accountless_tenant=options.accountless_tenant
+    )
+    permissions = DjangoPermissions()
+    # A mandate holds the client's own address, so no proxy is involved here.
+    settings = GatewaySettings(
+        region=options.region,
+        accountless_tenant=options.accountless_tenant,
+        host_id=node_id,
+        encrypts_at_rest=options.encrypt_at_rest,
+    )
+    access_logs = open_recorder(options, engine, directory, settings)
+    services = Services(directory, writable(engine.objects), settings, access_logs=access_logs, permissions=permissions)
+    try:
+        yield Delegation(GatewayDelegates(services, directory), access_logs.delivery)
+    finally:
+        await access_logs.close()
+        permissions.close()
+        directory.close()

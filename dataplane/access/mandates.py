@@ -1,0 +1,146 @@
+"""A mandate records who ordered work that the node does later, such as replication. This module is pure.
+
+A mandate names an identity and holds no rights. The identity's grants and policies are looked up each time the work
+runs, so revoking them stops the work. Rotating an access key does not, because a mandate names the app or the role.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from dataplane.access.actions import EVERYTHING
+from dataplane.access.policy.principals import ROOT_APP
+from dataplane.access.sessions import within_session
+from dataplane.contracts import BucketRecord, Grant, Principal
+from dataplane.identity import PrincipalKind, Session
+
+FORMAT: Final = 1
+
+
+class Mandator(enum.StrEnum):
+    """The kind of identity behind a mandate. The values are stored."""
+
+    APP = "app"
+    ROLE = "role"
+    ANONYMOUS = "anonymous"
+    """A caller without a credential, whom a public bucket policy allowed to order the work."""
+    BUCKET_OWNER = "bucket-owner"
+    """The tenant as a whole. It stands in for the author of work that was stored without a mandate."""
+    UNKNOWN = "unknown"
+    """A mandate in a newer format. It allows nothing."""
+
+
+@dataclass(frozen=True, slots=True)
+class Mandate:
+    mandator: Mandator
+    actor: str
+    """The identity as the audit trail names it, for messages."""
+    identity_id: int = 0
+    """The id of the app or the role. Ids are never reused."""
+    tenant_id: int = 0
+    tenant_name: str = ""
+    kind: PrincipalKind = PrincipalKind.USER
+    session: Session | None = None
+    """The temporary credential that gave the order. Its policies keep limiting the work after it has expired."""
+    address: str | None = None
+    """Where the order came from, for `aws:SourceIp`. None means that it is not known."""
+    secure: bool = False
+    """Whether the order came over TLS, for `aws:SecureTransport`."""
+
+
+def mandate_of(principal: Principal | None, *, address: str | None, secure: bool) -> Mandate:
+    """Return the mandate of the caller of a request."""
+    if principal is None:
+        return Mandate(Mandator.ANONYMOUS, "anonymous", address=address, secure=secure)
+    return Mandate(
+        Mandator.ROLE if principal.kind is PrincipalKind.ROLE else Mandator.APP,
+        principal.actor,
+        identity_id=principal.app_id,
+        tenant_id=principal.tenant_id,
+        tenant_name=principal.tenant_name,
+        kind=principal.kind,
+        session=principal.session,
+        address=address,
+        secure=secure,
+    )
+
+
+def owner_mandate(bucket: BucketRecord) -> Mandate:
+    """Return the mandate of work that an earlier release stored for `bucket` without recording its author.
+
+    The work has all rights in the bucket's tenant. Bucket policies still apply to it.
+    """
+    actor = f"tenant:{bucket.tenant_name}"
+    return Mandate(
+        Mandator.BUCKET_OWNER, actor, tenant_id=bucket.tenant_id, tenant_name=bucket.tenant_name, secure=True
+    )
+
+
+def owner_principal(mandate: Mandate, *, accountless: bool) -> Principal:
+    """Return the principal of an `owner_mandate`. Policies know it as the account's root user."""
+    everything = (Grant(EVERYTHING, EVERYTHING),)
+    return Principal(mandate.tenant_id, mandate.tenant_name, 0, ROOT_APP, "", everything, accountless=accountless)
+
+
+def acting_principal(mandate: Mandate, identity: Principal) -> Principal:
+    """Return `identity`, the app or role as it is now, limited by the session that gave the order."""
+    if mandate.session is None:
+        return identity
+    return replace(within_session(identity, mandate.session), kind=mandate.kind)
+
+
+def write_mandate(mandate: Mandate) -> dict[str, Any]:
+    """Return the stored form, a JSON object."""
+    stored: dict[str, Any] = {
+        "format": FORMAT,
+        "mandator": mandate.mandator.value,
+        "actor": mandate.actor,
+        "identity_id": mandate.identity_id,
+        "tenant_id": mandate.tenant_id,
+        "tenant_name": mandate.tenant_name,
+        "kind": mandate.kind.value,
+        "address": mandate.address,
+        "secure": mandate.secure,
+    }
+    if (session := mandate.session) is not None:
+        stored["session"] = {
+            "name": session.name,
+            "issued": session.issued_epoch_seconds,
+            "expires": session.expires_epoch_seconds,
+            "source_identity": session.source_identity,
+            "policies": None if session.policies is None else list(session.policies),
+            "tags": {key: list(values) for key, values in session.tags.items()},
+        }
+    return stored
+
+
+def read_mandate(stored: Mapping[str, Any]) -> Mandate:
+    """Return the mandate that `write_mandate` stored."""
+    if stored.get("format") != FORMAT:
+        return Mandate(Mandator.UNKNOWN, f"a mandate of format {stored.get('format')}")
+    session = stored.get("session")
+    return Mandate(
+        Mandator(stored["mandator"]),
+        stored["actor"],
+        identity_id=stored["identity_id"],
+        tenant_id=stored["tenant_id"],
+        tenant_name=stored["tenant_name"],
+        kind=PrincipalKind(stored["kind"]),
+        session=None if session is None else _read_session(session),
+        address=stored["address"],
+        secure=stored["secure"],
+    )
+
+
+def _read_session(stored: Mapping[str, Any]) -> Session:
+    return Session(
+        stored["name"],
+        stored["issued"],
+        stored["expires"],
+        stored["source_identity"],
+        policies=None if stored["policies"] is None else tuple(stored["policies"]),
+        tags={key: tuple(values) for key, values in stored["tags"].items()},
+    )

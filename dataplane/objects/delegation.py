@@ -1,0 +1,85 @@
+"""The port through which background work reads and writes objects on somebody's behalf.
+
+Jobs have no access to the engine's writes. They present a mandate, and `s3gateway/delegation/` takes each operation
+through the steps of the matching S3 request: key checks, authorization, public access block, default encryption,
+object lock, quota and the bucket's access log. Every method raises the `DomainError` that the request would get.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator
+from typing import Protocol
+
+from dataplane.access.mandates import Mandate
+from dataplane.contracts import BucketRecord, ObjectVersion
+
+
+class Delegate(Protocol):
+    """Acts as one principal, with the rights that the principal had when the delegate was made."""
+
+    async def require_read(self, bucket: BucketRecord, key: str) -> None:
+        """Raise `AccessDenied` unless the principal may get `key`, whether or not an object has that key."""
+        ...
+
+    async def require_write(self, bucket: BucketRecord, key: str) -> None:
+        """Raise what `put` would raise because of the key itself or the principal's rights."""
+        ...
+
+    async def open(self, bucket: BucketRecord, key: str) -> ObjectVersion:
+        """Return the current version, ready for `read`, as GetObject finds it. A link is not followed."""
+        ...
+
+    async def open_original(self, bucket: BucketRecord, key: str, version_id: str) -> ObjectVersion:
+        """Return a version that is to be replicated, ready for `read`. It needs `s3:GetObjectVersionForReplication`.
+
+        The version has the owner and the ACL that are in force, without grants that its bucket ignores.
+        An SSE-KMS object is unlocked. An SSE-C object raises `CustomerKeyNeeded`.
+        """
+        ...
+
+    def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
+        """Yield the bytes [start, stop) of a version that this delegate opened."""
+        ...
+
+    async def put(self, bucket: BucketRecord, key: str, data: bytes, *, content_type: str) -> None:
+        """Store `data` as PutObject does."""
+        ...
+
+    async def put_replica(
+        self,
+        source_bucket: BucketRecord,
+        source: ObjectVersion,
+        bucket: BucketRecord,
+        *,
+        version_id: str,
+        storage_class: str = "",
+    ) -> list[str]:
+        """Copy `source`, from `open_original`, to its key in `bucket`, where it gets the id `version_id`.
+
+        Return a sentence for each attribute that the destination's rules left out, such as a public ACL. An object
+        with a retention or a legal hold raises `ObjectLockDisabled` if the destination has no object lock.
+        """
+        ...
+
+    async def put_replica_marker(self, bucket: BucketRecord, key: str, version_id: str) -> None:
+        """Write a delete marker with the id `version_id`. It needs `s3:ReplicateDelete` or `object:delete`."""
+        ...
+
+    async def update_replica(self, source: ObjectVersion, bucket: BucketRecord, version_id: str) -> list[str]:
+        """Give the replica `version_id` the tags, ACL, retention and legal hold that `source` has now.
+
+        Adding protection needs only the right to replicate. Removing protection also needs the matching right:
+        `object:legal-hold` or `object:acl`. A retention is never shortened. Every allowed change is made before a
+        refused one raises. The result is that of `put_replica`. Raises `NotFound` if the replica is gone.
+        """
+        ...
+
+
+class Delegates(Protocol):
+    async def acting_for(self, mandate: Mandate) -> Delegate:
+        """Look up the mandate's identity. Raise `AccessDenied` if it or its tenant was deleted or disabled."""
+        ...
+
+    async def bucket(self, bucket_id: int) -> BucketRecord | None:
+        """Return the bucket of this region that has the id, bypassing every cache. None means that it was deleted."""
+        ...

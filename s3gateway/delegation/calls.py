@@ -1,0 +1,104 @@
+"""`DelegatedCalls` presents background work to the gateway's steps as a request of the principal who ordered it."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from typing import Final
+
+from dataplane.access.mandates import Mandate
+from dataplane.contracts import BucketRecord, Principal
+from dataplane.crypto.request_signing import encoded_path
+from dataplane.errors import AccessDenied, DomainError, InvalidKey
+from s3gateway.accounting import Outcome
+from s3gateway.admission.inflight import Flights
+from s3gateway.authorization.context import RequestContext
+from s3gateway.error_map import to_s3_error
+from s3gateway.http.errors import S3Error
+from s3gateway.http.request import S3Request
+from s3gateway.http.response import Response
+from s3gateway.http.stream import no_body
+from s3gateway.native.refusals import to_domain_error
+from s3gateway.operations.call import Call
+from s3gateway.routing.addressing import check_key
+from s3gateway.routing.table import OPERATIONS
+from s3gateway.services import Services
+
+USER_AGENT: Final = b"Anvil-background-work"
+"""Identifies delegated operations in access logs and for `aws:UserAgent`."""
+_OPERATIONS: Final = {row.name: row for row in OPERATIONS}
+_NO_HEADERS: Final[Mapping[bytes, bytes]] = {}
+
+
+@dataclass(frozen=True, slots=True)
+class DelegatedCalls:
+    services: Services
+    flights: Flights
+    mandate: Mandate
+    principal: Principal | None
+
+    @asynccontextmanager
+    async def checking(
+        self, operation: str, bucket: BucketRecord, key: str, headers: Mapping[bytes, bytes] = _NO_HEADERS
+    ) -> AsyncIterator[Call]:
+        """Yield a call whose key is valid and whose bucket's rules are loaded. The caller still has to authorize it.
+
+        S3 errors leave the block as domain errors. Only a refusal is written to the bucket's access log.
+        """
+        call, outcome = self._call(operation, bucket, key, headers), Outcome()
+        try:
+            if not key:
+                raise InvalidKey(key, "a key cannot be empty")
+            check_key(key)
+            await call.authorization.learn_rules(bucket)
+            yield call
+        except (DomainError, S3Error) as error:
+            failure = to_s3_error(error) if isinstance(error, DomainError) else error
+            outcome.code, outcome.error_code = str(failure.status), failure.code
+            if self.services.access_logs is not None:
+                self.services.access_logs.note(call.context, outcome, 0)
+            if isinstance(error, DomainError):
+                raise
+            raise self._domain_error(error, operation, bucket, key) from error
+
+    @asynccontextmanager
+    async def making(
+        self,
+        operation: str,
+        bucket: BucketRecord,
+        key: str,
+        headers: Mapping[bytes, bytes] = _NO_HEADERS,
+        *,
+        size: int = 0,
+    ) -> AsyncIterator[Call]:
+        """Like `checking`, but a success is logged too. `size` is the number of bytes that are written."""
+        logs, outcome = self.services.access_logs, Outcome()
+        async with self.checking(operation, bucket, key, headers) as call:
+            yield call
+            if logs is not None:
+                await logs.write_change(call.context, Response(200), size)
+                outcome.code = "200"
+                logs.note(call.context, outcome, size)
+
+    def _call(self, name: str, bucket: BucketRecord, key: str, headers: Mapping[bytes, bytes]) -> Call:
+        operation = _OPERATIONS[name]
+        request = S3Request(
+            operation.method,
+            encoded_path(f"/{bucket.name}/{key}").encode(),
+            operation.subresource.encode(),
+            {b"user-agent": USER_AGENT, **headers},
+            client_host=self.mandate.address or "",
+            scheme="https" if self.mandate.secure else "http",
+        )
+        request_id = secrets.token_hex(8).upper()
+        context = RequestContext(
+            request_id, request, operation, bucket.name, key, principal=self.principal, bucket=bucket
+        )
+        return Call(context, self.services, no_body(), self.flights.loose())
+
+    def _domain_error(self, error: S3Error, operation: str, bucket: BucketRecord, key: str) -> DomainError:
+        if error.code != "AccessDenied":
+            return to_domain_error(error, key)
+        return AccessDenied(f"{self.mandate.actor} was refused {operation} in {bucket.name!r}: {error.message}")

@@ -1,0 +1,141 @@
+"""The gateway's implementation of `dataplane.objects.delegation`."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator
+from dataclasses import replace
+from typing import Protocol
+
+from dataplane.access.mandates import Mandate, Mandator, acting_principal, owner_mandate, owner_principal
+from dataplane.contracts import BucketRecord, ObjectVersion, Principal
+from dataplane.errors import AccessDenied, CustomerKeyNeeded
+from dataplane.objects.whole_body import WholeBody
+from s3gateway.admission.inflight import FlightLimits, Flights
+from s3gateway.delegation import replicas
+from s3gateway.delegation.calls import DelegatedCalls
+from s3gateway.operations.call import Call
+from s3gateway.operations.new_object import new_object
+from s3gateway.operations.sealing import is_customers, unsealed
+from s3gateway.services import Services
+
+
+class Identities(Protocol):
+    """Looks up by id what mandates and stored work refer to. None means deleted or disabled."""
+
+    async def app(self, app_id: int) -> Principal | None: ...
+
+    async def role(self, role_id: int) -> Principal | None: ...
+
+    async def bucket_by_id(self, bucket_id: int) -> BucketRecord | None: ...
+
+
+class GatewayDelegates:
+    def __init__(self, services: Services, identities: Identities) -> None:
+        self._services = services
+        self._identities = identities
+        self._flights = Flights(FlightLimits())
+
+    async def bucket(self, bucket_id: int) -> BucketRecord | None:
+        found = await self._identities.bucket_by_id(bucket_id)
+        return found if found is not None and found.region == self._services.settings.region else None
+
+    async def acting_for(self, mandate: Mandate) -> GatewayDelegate:
+        return GatewayDelegate(await self._calls(mandate))
+
+    async def put_access_log(self, bucket: BucketRecord, key: str, data: bytes) -> None:
+        """Store a log object that the logging service was allowed to deliver. It belongs to the bucket's owner.
+
+        `dataplane/access/exemptions.py` gives the reasons why no quota applies and why the write is not logged.
+        """
+        headers = {b"content-type": b"text/plain"}
+        calls = await self._calls(owner_mandate(bucket))
+        unlogged = replace(calls, services=replace(self._services, access_logs=None))
+        async with unlogged.making("PutObject", replace(bucket, quotas=None), key, headers) as call:
+            await _store(call, data)
+
+    async def _calls(self, mandate: Mandate) -> DelegatedCalls:
+        return DelegatedCalls(self._services, self._flights, mandate, await self._principal(mandate))
+
+    async def _principal(self, mandate: Mandate) -> Principal | None:
+        match mandate.mandator:
+            case Mandator.ANONYMOUS:
+                return None
+            case Mandator.BUCKET_OWNER:
+                accountless = mandate.tenant_name == self._services.settings.accountless_tenant
+                return owner_principal(mandate, accountless=accountless)
+            case Mandator.APP:
+                identity = await self._identities.app(mandate.identity_id)
+            case Mandator.ROLE:
+                identity = await self._identities.role(mandate.identity_id)
+            case Mandator.UNKNOWN:
+                raise AccessDenied(f"This node cannot read {mandate.actor}. Upgrade the node.")
+        if identity is None or (identity.tenant_id, identity.tenant_name) != (mandate.tenant_id, mandate.tenant_name):
+            raise AccessDenied(
+                f"{mandate.actor} ordered this work and has been deleted or disabled. Enable it, or put the "
+                "configuration again with another credential."
+            )
+        return acting_principal(mandate, identity)
+
+
+class GatewayDelegate:
+    """See `dataplane.objects.delegation.Delegate` for the meaning of each method."""
+
+    def __init__(self, calls: DelegatedCalls) -> None:
+        self._calls = calls
+
+    async def require_read(self, bucket: BucketRecord, key: str) -> None:
+        async with self._calls.checking("GetObject", bucket, key) as call:
+            await call.authorization.before_look_up()
+            call.authorization.after_handler()
+
+    async def require_write(self, bucket: BucketRecord, key: str) -> None:
+        async with self._calls.checking("PutObject", bucket, key) as call:
+            await call.authorization.before_look_up()
+
+    async def open(self, bucket: BucketRecord, key: str) -> ObjectVersion:
+        async with self._calls.making("GetObject", bucket, key) as call:
+            await call.authorization.before_look_up()
+            return await _unlocked(call, await call.find_object(with_content=True))
+
+    async def open_original(self, bucket: BucketRecord, key: str, version_id: str) -> ObjectVersion:
+        async with self._calls.making("GetObject", bucket, key) as call:
+            return await _unlocked(call, await replicas.open_original(call, version_id))
+
+    def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
+        return self._calls.services.objects.read(version, start, stop)
+
+    async def put(self, bucket: BucketRecord, key: str, data: bytes, *, content_type: str) -> None:
+        headers = {b"content-type": content_type.encode()}
+        async with self._calls.making("PutObject", bucket, key, headers, size=len(data)) as call:
+            await call.authorization.before_look_up()
+            await _store(call, data)
+
+    async def put_replica(
+        self,
+        source_bucket: BucketRecord,
+        source: ObjectVersion,
+        bucket: BucketRecord,
+        *,
+        version_id: str,
+        storage_class: str = "",
+    ) -> list[str]:
+        async with self._calls.making("PutObject", bucket, source.key, size=source.size) as call:
+            return await replicas.put_replica(call, source_bucket, source, version_id, storage_class)
+
+    async def put_replica_marker(self, bucket: BucketRecord, key: str, version_id: str) -> None:
+        async with self._calls.making("DeleteObject", bucket, key) as call:
+            await replicas.put_marker(call, version_id)
+
+    async def update_replica(self, source: ObjectVersion, bucket: BucketRecord, version_id: str) -> list[str]:
+        return await replicas.update_replica(self._calls, source, bucket, version_id)
+
+
+async def _store(call: Call, data: bytes) -> None:
+    attributes = await new_object(call, call.request.headers, size=len(data))
+    await call.objects.put(call.bucket, call.key, WholeBody(data), attributes)
+
+
+async def _unlocked(call: Call, version: ObjectVersion) -> ObjectVersion:
+    if is_customers(version.seal):
+        raise CustomerKeyNeeded(version.key)
+    return await unsealed(call, call.bucket, version)

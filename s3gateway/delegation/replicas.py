@@ -1,0 +1,202 @@
+"""The rules for replicas in this region: who may write them, and what they keep of their original."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Final
+
+from dataplane.access import actions
+from dataplane.access.acl import Ownership, private, read_acl, without_public, write_acl
+from dataplane.contracts import BucketRecord, DeleteItem, LockMode, ObjectAttributes, ObjectVersion, Retention
+from dataplane.errors import DomainError, ObjectLockDisabled, Unavailable
+from dataplane.guards import Guards
+from s3gateway.authorization.condition_values import Known
+from s3gateway.authorization.policies import ownership_of
+from s3gateway.authorization.stages import Access
+from s3gateway.delegation.calls import DelegatedCalls
+from s3gateway.http.errors import S3Error
+from s3gateway.operations.call import Call
+from s3gateway.operations.new_object import admit_object
+
+_READ: Final = "s3:GetObjectVersionForReplication"
+_WRITE: Final = "s3:ReplicateObject"
+_DELETE: Final = "s3:ReplicateDelete"
+_TAG: Final = "s3:ReplicateTags"
+
+Update = Callable[[Call, ObjectVersion, ObjectAttributes], Awaitable[None]]
+
+
+async def open_original(call: Call, version_id: str) -> ObjectVersion:
+    """Return the version with its content and with the ACL that is in force, so that no dormant grant is copied.
+
+    Another tenant's object also needs an ACL that lets the caller read it.
+    """
+    version = await call.objects.open(call.bucket, call.key, version_id)
+    known = Known(version_id or "null", existing_tags=version.tags)
+    access = await _require(call, actions.OBJECT_READ, _READ, known)
+    if not await call.authorization.may_use(access, version):
+        raise S3Error("AccessDenied", "The object belongs to another tenant, and its ACL does not allow reading it.")
+    if await ownership_of(call.directory, call.bucket) is Ownership.ENFORCED:
+        return replace(version, owner=call.bucket.tenant_name, acl="")
+    if version.acl and call.public_access.ignore_public_acls:
+        owner = version.owner or call.bucket.tenant_name
+        return replace(version, acl=write_acl(without_public(read_acl(version.acl, owner)), owner))
+    return version
+
+
+async def put_replica(
+    call: Call, source_bucket: BucketRecord, source: ObjectVersion, version_id: str, storage_class: str
+) -> list[str]:
+    await _require(call, actions.OBJECT_WRITE, _WRITE, Known(request_tags=source.tags))
+    attributes, omitted = await _attributes(call, source, source.owner or source_bucket.tenant_name)
+    attributes = replace(attributes, storage_class=storage_class or source.storage_class)
+    attributes = await admit_object(call, {}, attributes, size=source.size, source=source)
+    await call.objects.copy(source_bucket, source, call.bucket, call.key, attributes, Guards(replica_of=version_id))
+    return omitted
+
+
+async def put_marker(call: Call, version_id: str) -> None:
+    await _require(call, actions.OBJECT_DELETE, _DELETE, Known())
+    [outcome] = await call.objects.delete(call.bucket, [DeleteItem(call.key, conditions=Guards(replica_of=version_id))])
+    if isinstance(outcome, DomainError):
+        raise outcome
+
+
+async def update_replica(
+    calls: DelegatedCalls, source: ObjectVersion, bucket: BucketRecord, version_id: str
+) -> list[str]:
+    """Make each change as an operation of its own, so that a refused one does not hold back a new protection."""
+    async with calls.checking("PutObject", bucket, source.key) as call:
+        await _require(call, actions.OBJECT_WRITE, _WRITE, Known(request_tags=source.tags))
+        replica = await call.objects.head(bucket, source.key, version_id)
+        wanted, omitted = await _attributes(call, source, replica.owner or bucket.tenant_name, replica)
+    refusals: list[DomainError] = []
+    for operation, update in _updates(replica, wanted):
+        try:
+            async with calls.making(operation, bucket, source.key) as call:
+                await update(call, replica, wanted)
+        except Unavailable:
+            raise
+        except DomainError as refusal:
+            refusals.append(refusal)
+    if refusals:
+        raise refusals[0]
+    return omitted
+
+
+async def _attributes(
+    call: Call, source: ObjectVersion, owner: str, replica: ObjectVersion | None = None
+) -> tuple[ObjectAttributes, list[str]]:
+    """Return what a replica keeps of `source` under the destination's rules, and what it does not keep."""
+    bucket, omitted = call.bucket, []
+    has_lock = (await call.objects.bucket_state(bucket)).object_lock
+    retained = _retention(source) is not None
+    if not has_lock and (retained or source.legal_hold):
+        raise ObjectLockDisabled(bucket.name)
+    acl = read_acl(source.acl, source.owner or owner) if source.acl else private(owner)
+    if await ownership_of(call.directory, bucket) is Ownership.ENFORCED:
+        if source.acl:
+            omitted.append(f"The ACL was left out because {bucket.name!r} has ACLs disabled (BucketOwnerEnforced).")
+        owner = owner if replica is not None else bucket.tenant_name
+        acl = private(owner)
+    elif call.public_access.block_public_acls and (allowed := without_public(acl)) != acl:
+        omitted.append(f"The public grants of the ACL were left out because {bucket.name!r} has BlockPublicAcls.")
+        acl = allowed
+    tags = source.tags
+    present_tags = {} if replica is None else replica.tags
+    known = Known(request_tags=tags, existing_tags=present_tags)
+    if tags != present_tags and call.authorization.denies(_access(call, actions.OBJECT_WRITE, _TAG, known)):
+        omitted.append(f"The tags were left out because a policy denies {_TAG} in {bucket.name!r}.")
+        tags = present_tags
+    attributes = ObjectAttributes(
+        headers=source.headers,
+        user_metadata=source.user_metadata,
+        tags=tags,
+        owner=owner,
+        retain_until=source.retain_until if has_lock else None,
+        lock_mode=source.lock_mode if has_lock else "",
+        legal_hold=source.legal_hold if has_lock else None,
+        acl=write_acl(acl, owner),
+    )
+    return attributes, omitted
+
+
+def _updates(replica: ObjectVersion, wanted: ObjectAttributes) -> list[tuple[str, Update]]:
+    """Return the S3 operations that bring the replica up to date."""
+    updates: list[tuple[str, Update]] = []
+    if wanted.legal_hold is not None and wanted.legal_hold != bool(replica.legal_hold):
+        updates.append(("PutObjectLegalHold", _update_legal_hold))
+    # A replica that is retained for longer keeps its date: it may have the destination's default retention.
+    retention, present = _retention(wanted), _retention(replica)
+    if retention is not None and _strongest(retention, present) != present:
+        updates.append(("PutObjectRetention", _update_retention))
+    if wanted.acl != replica.acl:
+        updates.append(("PutObjectAcl", _update_acl))
+    if wanted.tags != replica.tags:
+        updates.append(("PutObjectTagging", _update_tags))
+    return updates
+
+
+async def _update_legal_hold(call: Call, replica: ObjectVersion, wanted: ObjectAttributes) -> None:
+    if not wanted.legal_hold:
+        await _require_to_loosen(call, replica, actions.OBJECT_LEGAL_HOLD, "s3:PutObjectLegalHold")
+    await call.objects.put_legal_hold(call.bucket, call.key, replica.version_id, on=bool(wanted.legal_hold))
+
+
+async def _update_retention(call: Call, replica: ObjectVersion, wanted: ObjectAttributes) -> None:
+    retention = _retention(wanted)
+    if retention is not None:
+        present = _retention(replica)
+        strongest = _strongest(retention, present)
+        # The engine needs the bypass to turn GOVERNANCE into COMPLIANCE. The date is never earlier than before.
+        hardens = present is not None and present.mode is not strongest.mode
+        await call.objects.put_retention(
+            call.bucket, call.key, replica.version_id, strongest, bypass_governance=hardens
+        )
+
+
+async def _update_acl(call: Call, replica: ObjectVersion, wanted: ObjectAttributes) -> None:
+    present = {*read_acl(replica.acl, wanted.owner), *private(wanted.owner)}
+    if not present.issuperset(read_acl(wanted.acl, wanted.owner)):
+        await _require_to_loosen(call, replica, actions.OBJECT_ACL, "s3:PutObjectVersionAcl")
+    await call.objects.put_acl(call.bucket, replica, wanted.acl)
+
+
+async def _update_tags(call: Call, replica: ObjectVersion, wanted: ObjectAttributes) -> None:
+    await call.objects.put_tags(call.bucket, call.key, replica.version_id, wanted.tags)
+
+
+def _retention(version: ObjectVersion | ObjectAttributes) -> Retention | None:
+    """Return the retention that still binds."""
+    until = version.retain_until
+    if not version.lock_mode or until is None or until <= datetime.now(UTC):
+        return None
+    return Retention(LockMode(version.lock_mode), until)
+
+
+def _strongest(wanted: Retention, present: Retention | None) -> Retention:
+    if present is None:
+        return wanted
+    mode = LockMode.COMPLIANCE if LockMode.COMPLIANCE in (wanted.mode, present.mode) else LockMode.GOVERNANCE
+    return Retention(mode, max(wanted.until, present.until))
+
+
+def _access(call: Call, action: str, policy_action: str, known: Known) -> Access:
+    return Access(action, (policy_action,), call.bucket, call.key, known)
+
+
+async def _require(call: Call, action: str, policy_action: str, known: Known) -> Access:
+    access = _access(call, action, policy_action, known)
+    if not await call.authorization.allows(access):
+        raise S3Error("AccessDenied", f"Replication needs the grant {action} or {policy_action}, and no Deny.")
+    return access
+
+
+async def _require_to_loosen(call: Call, replica: ObjectVersion, action: str, policy_action: str) -> None:
+    """As on AWS, `s3:ReplicateObject` covers the change. Grants need `action`, and a Deny of `policy_action` counts."""
+    known = Known(replica.version_id, existing_tags=replica.tags)
+    await _require(call, action, _WRITE, known)
+    if call.authorization.denies(_access(call, action, policy_action, known)):
+        raise S3Error("AccessDenied", f"A policy denies {policy_action}.")

@@ -1,0 +1,62 @@
+"""The steps between the authorization of a write and the engine, which every new object passes.
+
+PutObject, copies, uploads in parts, forms, archive entries, the native API and delegated writes all call them, so a
+rule that is added here holds for all of them. The engine applies object lock and quotas in its transaction.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from dataplane.contracts import ObjectAttributes, ObjectVersion
+from dataplane.errors import BrokenLink, NotFound
+from s3gateway.http.errors import S3Error
+from s3gateway.operations.asked_acl import new_attributes
+from s3gateway.operations.call import Call
+from s3gateway.operations.copy_source import read_source
+from s3gateway.operations.links import LINK, target_name
+from s3gateway.operations.sealing import asks_for_seal, sealed
+
+
+async def new_object(call: Call, headers: Mapping[bytes, bytes], *, size: int | None) -> ObjectAttributes:
+    """Return the attributes of the object that `headers` describe. `size` is None if it is not known yet."""
+    return await admit_object(call, headers, await new_attributes(call, headers), size=size)
+
+
+async def admit_object(
+    call: Call,
+    headers: Mapping[bytes, bytes],
+    attributes: ObjectAttributes,
+    *,
+    size: int | None,
+    source: ObjectVersion | None = None,
+) -> ObjectAttributes:
+    """Finish `new_object` for a caller that has changed the result of `new_attributes`, as a copy of `source` does."""
+    if not size and LINK in attributes.user_metadata:
+        await require_link_target(call, attributes.user_metadata)
+    if asks_for_seal(headers, call.bucket):
+        return await sealed(call, headers, attributes, source=source)
+    return attributes
+
+
+async def require_link_target(call: Call, metadata: Mapping[str, str]) -> None:
+    """Raise AccessDenied unless the caller may read the target of the link that `metadata` describes.
+
+    Otherwise a caller who may write one key could have a more privileged reader fetch any object through that key.
+    """
+    try:
+        key, version_text = target_name(call.bucket.name, call.key, metadata)
+    except BrokenLink:
+        return  # No reader can follow it.
+    try:
+        await read_source(call, call.bucket, key, version_text, with_content=False)
+    except NotFound:
+        return  # The caller may read the key, and the target may be written later.
+    except S3Error as error:
+        if error.code != "AccessDenied":
+            raise
+        raise S3Error(
+            "AccessDenied",
+            f"The metadata '{LINK}' makes an empty object a link to '{key}', which you may not read. Remove that "
+            "metadata, or ask for the permission to read the target.",
+        ) from None
