@@ -48,6 +48,33 @@ class PutBefore(Conflict):
 
 
 @dataclass(frozen=True, slots=True)
+class Observed:
+    """A version as a listing showed it. The id would not identify it, because all null versions have the same one."""
+
+    modified: datetime
+    """In whole seconds."""
+    etag: str
+    """Empty for a delete marker."""
+
+
+@dataclass(frozen=True, slots=True)
+class ImportedVersion:
+    """A version from another store that keeps its id and time, and is replicated like one that was written here.
+
+    It never replaces or hides a version that the importer has not seen.
+    """
+
+    version_id: str
+    """As it is stored."""
+    created: datetime
+    current: Observed | None = None
+    """The current version that it may hide. It also takes its place below any newer version."""
+    replaces: Observed | None = None
+    """The null version that it must replace. Without this, no version with its id may exist."""
+    skips_default_retention: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Guards(WriteConditions):
     """Conditions beyond those of S3, checked in the same transaction.
 
@@ -63,11 +90,12 @@ class Guards(WriteConditions):
     fence: Fence | None = None
     replica_of: str | None = None
     """No condition: what is written is a replica of the version with this id, which it keeps, and its age."""
-    imported: bool = False
-    """With `replica_of`: it comes from another store for good, and is replicated like what is written here."""
+    is_moved: bool = False
+    """With `replica_of`: an import by an earlier release of the command, which is replicated like a new version."""
+    imported: ImportedVersion | None = None
 
     def __bool__(self) -> bool:
-        besides = self.token or self.fence or self.replica_of
+        besides = self.token or self.fence or self.replica_of or self.imported
         return self.needs_object or besides is not None or WriteConditions.__bool__(self)
 
     @property
@@ -76,5 +104,11 @@ class Guards(WriteConditions):
 
 
 def original_of(conditions: WriteConditions) -> str | None:
-    """The version id of what a new version is a replica of."""
-    return conditions.replica_of if isinstance(conditions, Guards) else None
+    """Return the id that a replica or an imported version keeps, or None for an ordinary write."""
+    if not isinstance(conditions, Guards):
+        return None
+    return conditions.replica_of if conditions.imported is None else conditions.imported.version_id
+
+
+def import_of(conditions: WriteConditions) -> ImportedVersion | None:
+    return conditions.imported if isinstance(conditions, Guards) else None

@@ -17,6 +17,7 @@ OBJECT_LIST = "object:list"
 OBJECT_ACL = "object:acl"
 OBJECT_LEGAL_HOLD = "object:legal-hold"
 OBJECT_BYPASS_GOVERNANCE = "object:bypass-governance"
+OBJECT_IMPORT = "object:import"
 RELATION_READ = "relation:read"
 RELATION_WRITE = "relation:write"
 RELATION_SCHEMA = "relation:schema"
@@ -36,6 +37,7 @@ MEANINGS: Final[Mapping[str, str]] = {
     OBJECT_ACL: "change the ACL of an existing object; one sent with a write needs only `object:write`",
     OBJECT_LEGAL_HOLD: "set and remove legal holds",
     OBJECT_BYPASS_GOVERNANCE: "shorten or ignore a `GOVERNANCE` retention",
+    OBJECT_IMPORT: "with `object:write`, write versions that keep their id and date, as `anvil import s3` does",
     RELATION_READ: "check, look up and read relationships; on `*` also read the schema",
     RELATION_WRITE: "write and delete relationships",
     RELATION_SCHEMA: "replace the schema of relationships, on `*`",

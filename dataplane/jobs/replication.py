@@ -26,7 +26,7 @@ from dataplane.metadata.redundancy.replication_rows import ReplicationRows, Wait
 from dataplane.metadata.tasks.kinds import JournalEvent, JournalKind, ReplicationStatus
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
 from dataplane.metadata.tasks.task_enqueue import NewTask
-from dataplane.metadata.versions.version_ids import derived_id
+from dataplane.metadata.versions.version_ids import replica_id
 from dataplane.objects.store import ObjectStore
 from dataplane.tasks.registry import Payload, PeriodicJob, TaskKind
 from dataplane.tasks.rules import Backoff, RetryPolicy
@@ -99,7 +99,7 @@ def key_task(bucket_id: int, key: str, tagged: Mapping[str, bool], priority: int
 
 def _id_of(bucket: BucketRecord, key: str, version_id: str, created: datetime) -> str:
     """The copy's. A null version has none of its own, and is one among others there."""
-    return version_id or derived_id(created, f"{bucket.name}/{key}")
+    return replica_id(version_id, created, f"{bucket.name}/{key}")
 
 
 class Replicator:

@@ -34,6 +34,7 @@ from dataplane.errors import (
     InvalidPartOrder,
     NoSuchUpload,
 )
+from dataplane.guards import import_of
 from dataplane.objects.checksums import can_be, default_type, of_parts
 from dataplane.objects.commit import Committer
 from dataplane.objects.get import extents
@@ -162,7 +163,7 @@ class Uploading:
         if seal is not None:
             stored = {part.number: part for part in shown(stored.values(), seal)}
         parts = [_matching(stored, part) for part in named]
-        self._check_sizes(parts, object_size)
+        self._check_sizes(parts, object_size, is_import=import_of(conditions) is not None)
         whole = self._object_checksum(upload, parts, checksum)
         new = NewVersion(
             bucket_id=bucket.id,
@@ -227,8 +228,9 @@ class Uploading:
         if not 1 <= number <= self._settings.max_parts:
             raise InvalidArgument("partNumber", number, f"it must be between 1 and {self._settings.max_parts}.")
 
-    def _check_sizes(self, parts: Sequence[PartRecord], object_size: int | None) -> None:
-        for part in parts[:-1]:
+    def _check_sizes(self, parts: Sequence[PartRecord], object_size: int | None, *, is_import: bool) -> None:
+        """An import keeps its parts, however small, because the ETag depends on them."""
+        for part in () if is_import else parts[:-1]:
             if part.size < self._settings.min_part_bytes:
                 raise EntityTooSmall(part.number, part.size, self._settings.min_part_bytes)
         size = sum(part.size for part in parts)

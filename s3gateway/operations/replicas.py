@@ -5,11 +5,13 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
-from dataplane.access.actions import OBJECT_WRITE
-from dataplane.contracts import WriteConditions
+from dataplane.access.actions import BUCKET_WRITE, OBJECT_DELETE, OBJECT_IMPORT, OBJECT_WRITE
+from dataplane.contracts import Versioning, WriteConditions
 from dataplane.guards import Guards
 from dataplane.lifecycle.replication import IMPORT_OF, REPLICA_OF
+from dataplane.metadata.versions.import_header import read_import
 from dataplane.metadata.versions.version_ids import created_of
+from s3gateway.authorization.condition_values import Known
 from s3gateway.authorization.stages import Access
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.operations.call import Call
@@ -21,16 +23,47 @@ _SKEW: Final = timedelta(minutes=15)
 
 
 async def replica_of(call: Call, conditions: WriteConditions) -> WriteConditions:
-    """`conditions`, or what a header asks for. Raises AccessDenied for callers that may not write replicas."""
-    replica, imported = call.request.header(REPLICA), call.request.header(IMPORT)
-    version_id = replica or imported
-    if version_id is None:
-        return conditions
+    """Return `conditions`, or the guards that a replica or import header asks for. Raises AccessDenied."""
+    if (version_id := call.request.header(REPLICA)) is not None:
+        _require_own_id(REPLICA_OF, version_id, conditions)
+        await call.authorization.require(Access(OBJECT_WRITE, ("s3:ReplicateObject",), call.bucket, call.key))
+        return Guards(replica_of=version_id)
+    if (value := call.request.header(IMPORT)) is not None:
+        await call.authorization.require(Access(OBJECT_IMPORT, ("s3:ReplicateObject",), call.bucket, call.key))
+        if "=" in value:
+            return await _import_guards(call, value, conditions)
+        _require_own_id(IMPORT_OF, value, conditions)  # Earlier releases of the command send a bare id.
+        return Guards(replica_of=value, is_moved=True)
+    return conditions
+
+
+async def _import_guards(call: Call, value: str, conditions: WriteConditions) -> Guards:
+    try:
+        imported = read_import(value)
+    except ValueError as error:
+        raise invalid_argument(IMPORT_OF, value, str(error)) from None
+    if conditions or call.version_id is not None:
+        raise invalid_argument(IMPORT_OF, value, "It allows no conditions and no versionId beside it.")
+    _require_past(imported.created)
+    if imported.skips_default_retention:
+        # Whoever has this permission could remove the default, write, and restore it.
+        await call.authorization.require(Access(BUCKET_WRITE, ("s3:PutBucketObjectLockConfiguration",), call.bucket))
+    if imported.replaces and (await call.objects.bucket_state(call.bucket)).versioning is Versioning.ENABLED:
+        # No ordinary write destroys a version in such a bucket.
+        deletion = Access(OBJECT_DELETE, ("s3:DeleteObjectVersion",), call.bucket, call.key, Known("null"))
+        await call.authorization.require(deletion)
+    return Guards(imported=imported)
+
+
+def _require_own_id(header: str, version_id: str, conditions: WriteConditions) -> None:
     created = created_of(version_id)
     if created is None or conditions:
-        name = REPLICA_OF if replica else IMPORT_OF
-        raise invalid_argument(name, version_id, "It must be the id of a version, and allows no conditions beside it.")
+        raise invalid_argument(
+            header, version_id, "It must be the id of a version, and allows no conditions beside it."
+        )
+    _require_past(created)
+
+
+def _require_past(created: datetime) -> None:
     if created > datetime.now(UTC) + _SKEW:
         raise S3Error("RequestTimeTooSkewed")
-    await call.authorization.require(Access(OBJECT_WRITE, ("s3:ReplicateObject",), call.bucket, call.key))
-    return Guards(replica_of=version_id, imported=replica is None)

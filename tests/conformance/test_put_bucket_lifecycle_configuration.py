@@ -83,3 +83,13 @@ def test_refusals(s3_node: S3Node, s3: Any, bucket: str) -> None:
     assert refusal(s3.put_bucket_lifecycle_configuration, **missing) == (404, "NoSuchBucket")
     assert s3_node.main.raw("PUT", f"/{bucket}", "lifecycle").code == "MissingRequestBodyError"
     assert refusal(s3.get_bucket_lifecycle_configuration, Bucket=bucket) == (404, "NoSuchLifecycleConfiguration")
+
+
+def test_an_unknown_element_is_named(s3_node: S3Node, bucket: str) -> None:
+    expiration = "<Expiration><Days>30</Days><ExpiredObjectAllVersions>true</ExpiredObjectAllVersions></Expiration>"
+    body = (
+        f"<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/>{expiration}</Rule></LifecycleConfiguration>"
+    )
+    reply = s3_node.main.raw("PUT", f"/{bucket}", "lifecycle", body=body.encode())
+    assert reply.code == "MalformedXML"
+    assert "<Expiration> cannot contain <ExpiredObjectAllVersions>" in (reply.xml.findtext("Message") or "")

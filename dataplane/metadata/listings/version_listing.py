@@ -18,7 +18,7 @@ from dataplane.metadata.listings.keyspace import before_nul, common_prefix
 from dataplane.metadata.listings.skip_scan import walk_entries, walk_parameters
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.metadata.versions.rows import STANDARD, read_checksum
-from dataplane.metadata.versions.version_ids import created_of
+from dataplane.metadata.versions.version_ids import created_of, is_version_id
 from dataplane.metrics import DATABASE_LIST
 from dataplane.pages import ListedVersion, VersionPage
 
@@ -134,17 +134,16 @@ async def _position(reads: Reads, bucket: BucketRecord, key: str, version_id: st
     """Bounds of the versions that come after the marker in `key`.
 
     The marker's version may be gone: who empties a bucket page by page deletes it before the next page. Its id tells
-    when it was made. Only the null version's does not: what is left of the key is listed from its start then.
+    when it was made. The null version's and a foreign id do not: what is left of the key is listed from its start then.
     """
     found = await reads.read(
         MARKER_ROW, {"bucket_id": bucket.id, "key": key, "version_id": version_id}, timed_as=DATABASE_LIST
     )
     if found:
         return {"below_id": found[0][0], "before": _END_OF_TIME}
-    created = _END_OF_TIME if version_id == NULL_VERSION else created_of(version_id)
-    if created is None:
+    if version_id != NULL_VERSION and not is_version_id(version_id):
         raise InvalidArgument("version-id-marker", version_id, "no version of this store can have this id")
-    return {"below_id": _GREATEST_ID, "before": created}
+    return {"below_id": _GREATEST_ID, "before": created_of(version_id) or _END_OF_TIME}
 
 
 def _page(rows: Sequence[Sequence[Any]], limit: int) -> VersionPage:

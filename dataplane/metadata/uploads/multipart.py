@@ -298,7 +298,7 @@ async def complete_upload(
     # A lease alone says nothing of the object that is replaced.
     if WriteConditions.__bool__(conditions) and held.current is not None and held.current.created > begun:
         raise ChangedSince(key, "If-Match" if conditions.if_match is not None else "If-None-Match")
-    new = retained(new, held.default_retention, held.now)
+    new = retained(new, held.default_retention, held.now, conditions)
     placing = place(held, JournalKind.COMPLETE_UPLOAD, content_columns(new), conditions)
     version_row_id = await write(connection, held, placing)
     result = committed(held, placing)

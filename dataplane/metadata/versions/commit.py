@@ -20,7 +20,8 @@ from dataplane.contracts import (
     WriteConditions,
     WriteKind,
 )
-from dataplane.guards import Guards, original_of
+from dataplane.errors import PreconditionFailed
+from dataplane.guards import Guards, import_of, original_of
 from dataplane.metadata.database.arrays import Int8Array, TextArray, UuidArray
 from dataplane.metadata.database.pool import Connection, RacedError
 from dataplane.metadata.database.tables import (
@@ -46,7 +47,7 @@ from dataplane.metadata.versions.release import (
     owe_shards,
     share_blobs,
 )
-from dataplane.metadata.versions.replicas import is_latest, raise_newer
+from dataplane.metadata.versions.replicas import admit_import, is_latest, raise_newer
 from dataplane.metadata.versions.rows import attribute_parameters, checksum_parameters, checksum_type_or_none
 from dataplane.metadata.versions.version_ids import created_of, new_id
 
@@ -156,13 +157,20 @@ def place(held: HeldKey, kind: JournalKind, columns: Mapping[str, Any], conditio
     """
     created = held.now
     current = held.current
+    if (imported := import_of(conditions)) is not None:
+        replaced, latest = admit_import(held, imported, is_marker="delete_marker" in columns)
+        hidden = current if latest and current is not replaced else None
+        values = {"created": imported.created, **columns}
+        return Placing(imported.version_id, (replaced,) if replaced else (), hidden, kind, values, is_current=latest)
     if isinstance(conditions, Guards) and (replica_of := conditions.replica_of) is not None:
         created = created_of(replica_of) or created
-        columns = {**columns, "replication": None if conditions.imported else ReplicationStatus.REPLICA}
+        columns = {**columns, "replication": None if conditions.is_moved else ReplicationStatus.REPLICA}
         if held.versioning is Versioning.ENABLED:
             latest = is_latest(held, replica_of, created)
             values = {"created": created, **columns}
             return Placing(replica_of, (), current if latest else None, kind, values, is_current=latest)
+        if conditions.is_moved and current is not None and current.created > created:
+            raise PreconditionFailed("the imported version is not older than the one that it replaces")
     if current is not None and current.created >= created:
         created = current.created + TICK
     values = {"created": created, **columns}
@@ -194,7 +202,7 @@ async def write(connection: Connection, held: HeldKey, placing: Placing) -> int:
         raise RacedError
     await release_content(connection, placing.removed)
     if not placing.is_current:
-        await raise_newer(connection, held, row[0], placing.version_id)
+        await raise_newer(connection, held, row[0], placing.version_id, placing.columns["created"])
     return int(row[0])
 
 
@@ -223,7 +231,7 @@ async def commit_version(
     held = await hold_key(connection, bucket, new.key, original_of(conditions) or NULL_VERSION)
     await require_guards(connection, held.bucket_id, held.current, conditions)
     require(held, conditions)
-    new = retained(new, held.default_retention, held.now)
+    new = retained(new, held.default_retention, held.now, conditions)
     placing = place(held, _JOURNAL_KINDS[new.kind], content_columns(new), conditions)
     # Before anything is given back: a copy onto itself replaces what it shares.
     await _refer(connection, new, placing.removed)

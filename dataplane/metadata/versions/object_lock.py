@@ -9,8 +9,17 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import datetime
 
-from dataplane.contracts import NULL_VERSION, BucketRecord, DefaultRetention, NewVersion, Retention
+from dataplane.contracts import (
+    NO_CONDITIONS,
+    NULL_VERSION,
+    BucketRecord,
+    DefaultRetention,
+    NewVersion,
+    Retention,
+    WriteConditions,
+)
 from dataplane.errors import ObjectLockDisabled, ObjectLocked
+from dataplane.guards import import_of
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.in_place import change_row, require_object
@@ -23,9 +32,13 @@ SET_RETENTION = change_row(
 SET_LEGAL_HOLD = change_row("legal_hold = %(legal_hold)s::boolean", JournalKind.LOCK)
 
 
-def retained(new: NewVersion, default: DefaultRetention | None, now: datetime) -> NewVersion:
-    """`new` with the bucket's default retention, unless it names one itself."""
+def retained(
+    new: NewVersion, default: DefaultRetention | None, now: datetime, conditions: WriteConditions = NO_CONDITIONS
+) -> NewVersion:
+    """Return `new` with the bucket's default retention, unless it has its own or is imported without one."""
     if default is None or new.attributes.retain_until is not None:
+        return new
+    if (imported := import_of(conditions)) is not None and imported.skips_default_retention:
         return new
     retention = default.starting(now)
     attributes = replace(new.attributes, lock_mode=retention.mode, retain_until=retention.until)

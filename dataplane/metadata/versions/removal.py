@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from dataplane.contracts import NULL_VERSION, BucketRecord, Deleted, DeleteItem, Versioning
 from dataplane.errors import NoSuchKey, NoSuchVersion
-from dataplane.guards import original_of
+from dataplane.guards import import_of, original_of
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, statement
@@ -22,7 +22,7 @@ from dataplane.metadata.versions.conditions import require_match
 from dataplane.metadata.versions.guards import require_guards
 from dataplane.metadata.versions.key_lock import HeldKey, HeldRow, hold_key
 from dataplane.metadata.versions.release import give_back
-from dataplane.metadata.versions.version_ids import created_of
+from dataplane.metadata.versions.version_ids import is_well_formed
 from dataplane.metrics import DATABASE_DELETE
 
 # `found` locks the newest state of each row; what it replaced may be younger than the snapshot that the rest reads by.
@@ -148,13 +148,13 @@ async def delete_held(connection: Connection, held: HeldKey, item: DeleteItem, *
     `expired`: a lifecycle rule does it, and the journal says so.
     """
     unversioned = held.versioning is Versioning.UNVERSIONED
-    if item.version_id is None and not unversioned:
+    if item.version_id is None and (not unversioned or import_of(item.conditions) is not None):
         return await _hide(connection, held, item, JournalKind.EXPIRED_MARKER if expired else JournalKind.DELETE_MARKER)
     version_id = NULL_VERSION if item.version_id is None else item.version_id
     row = held.version(version_id)
     await require_guards(connection, held.bucket_id, row, item.conditions)
     if row is None:
-        if version_id != NULL_VERSION and (unversioned or created_of(version_id) is None):
+        if version_id != NULL_VERSION and (unversioned or not is_well_formed(version_id)):
             raise NoSuchVersion(item.key, version_id)
         return _nothing_to_delete(item)
     require_match(item.conditions, etag=row.etag, created=row.created, size=row.size)

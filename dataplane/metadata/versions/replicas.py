@@ -1,17 +1,19 @@
 """Where a replica goes among the versions of its key: by its own age, so that two clusters end with the same order.
 
 `id` orders the versions of a key. For a replica that is older than what is there, the newer versions get new ids.
+Imported versions are placed in the same way.
 """
 
 from __future__ import annotations
 
 from datetime import datetime
 
+from dataplane.contracts import NULL_VERSION, Versioning
 from dataplane.errors import PreconditionFailed
+from dataplane.guards import ImportedVersion, Observed
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import OBJECT_VERSION, VERSION_PART, statement
-from dataplane.metadata.versions.key_lock import HeldKey
-from dataplane.metadata.versions.version_ids import created_of
+from dataplane.metadata.versions.key_lock import HeldKey, HeldRow
 
 _NEWER = f"""
     SELECT id FROM {OBJECT_VERSION}
@@ -42,13 +44,39 @@ def is_latest(held: HeldKey, version_id: str, created: datetime) -> bool:
     return current is None or (current.created, current.version_id) < (created, version_id)
 
 
-async def raise_newer(connection: Connection, held: HeldKey, row_id: int, version_id: str) -> None:
+def admit_import(held: HeldKey, imported: ImportedVersion, *, is_marker: bool) -> tuple[HeldRow | None, bool]:
+    """Return the row that an imported version replaces, and whether the version becomes current.
+
+    Raises `PreconditionFailed` if it would replace or hide anything but what the importer named, and `ObjectLocked`.
+    """
+    if held.versioning is Versioning.UNVERSIONED and (is_marker or imported.version_id != NULL_VERSION):
+        raise PreconditionFailed("the bucket has versioning")
+    replaced, current = held.version(imported.version_id), held.current
+    if (replaced and _observed(replaced)) != imported.replaces:
+        raise PreconditionFailed("the version is as the import last saw it")
+    if replaced is not None:
+        if replaced.created > imported.created:
+            raise PreconditionFailed("the imported version is not older than the one that it replaces")
+        held.require_removable(replaced)
+    if current is None or current is replaced:
+        return replaced, True
+    latest = (current.created, current.version_id) < (imported.created, imported.version_id)
+    if latest and _observed(current) != imported.current:
+        raise PreconditionFailed("the current version is as the import last saw it")
+    return replaced, latest
+
+
+def _observed(row: HeldRow) -> Observed:
+    return Observed(row.created.replace(microsecond=0), row.etag)
+
+
+async def raise_newer(connection: Connection, held: HeldKey, row_id: int, version_id: str, created: datetime) -> None:
     """`row_id`: of the replica, which was just written."""
     parameters = {
         "bucket_id": held.bucket_id,
         "key": held.key,
         "row_id": row_id,
         "version_id": version_id,
-        "created": created_of(version_id),
+        "created": created,
     }
     await connection.execute(RAISE_NEWER, parameters)

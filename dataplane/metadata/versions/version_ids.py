@@ -1,6 +1,7 @@
 """Ids of versions and uploads: they begin with their time, so that they sort by it, and end in chance.
 
 55 bits of microseconds since 1970 and 105 random bits in base32hex: 32 characters out of 0-9a-v, in byte order.
+An imported version may instead keep the id that another store gave it. Such an id carries no time.
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 import base64
 import binascii
 import hashlib
+import re
 import secrets
 from datetime import UTC, datetime, timedelta
 
@@ -17,6 +19,10 @@ _RANDOM_BITS = 105
 _TIME_BITS = 55
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
+_UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+"""MinIO's ids."""
+_OPAQUE_ID = re.compile(r"[A-Za-z0-9._-]{31,32}")
+"""The ids of AWS and Ceph, and our own. They need no escaping in a URL, a header, XML or a log line."""
 
 
 def new_id(created: datetime) -> str:
@@ -38,6 +44,34 @@ def created_of(identifier: str) -> datetime | None:
         return _EPOCH + (number >> _RANDOM_BITS) * _MICROSECOND
     except (binascii.Error, ValueError, OverflowError):
         return None
+
+
+def is_version_id(identifier: str) -> bool:
+    """Return whether a stored version can have this id."""
+    return bool(_UUID.fullmatch(identifier) or _OPAQUE_ID.fullmatch(identifier))
+
+
+def is_well_formed(identifier: str) -> bool:
+    """Return whether an id that names no version is taken for a deleted one rather than for a mistake.
+
+    AWS's ids have no structure that could be checked, and clients expect an error for a made-up one.
+    """
+    return created_of(identifier) is not None or _UUID.fullmatch(identifier) is not None
+
+
+def can_keep(identifier: str, created: datetime) -> bool:
+    """Return whether a version that was created at this time can keep this id.
+
+    Listings resume at the time that an id carries, so an id that looks like ours must carry the right one.
+    """
+    return is_version_id(identifier) and created_of(identifier) in (None, created)
+
+
+def replica_id(identifier: str, created: datetime, name: str) -> str:
+    """Return the id of a version's replica, which must carry its time. `name` is `bucket/key` of the original."""
+    if created_of(identifier) is not None:
+        return identifier
+    return derived_id(created, f"{name} {identifier}" if identifier else name)
 
 
 def _written(microseconds: int, rest: int) -> str:

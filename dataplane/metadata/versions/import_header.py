@@ -1,0 +1,69 @@
+"""The value of `x-anvil-import-of`, which `anvil import s3` writes and the gateway reads. Pure.
+
+Format: `id=ID&created=TIME[&current=TIME/ETAG][&replaces=TIME/ETAG][&default-retention=skip]`, encoded as a query
+string, with ISO 8601 times. Nodes of earlier releases accept only a bare version id, so they refuse this form by name
+instead of ignoring its conditions. Unknown fields are refused for the same reason.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from typing import Final
+from urllib.parse import parse_qsl, urlencode
+
+from dataplane.contracts import NULL_VERSION
+from dataplane.guards import ImportedVersion, Observed
+from dataplane.metadata.versions.version_ids import can_keep
+
+_FIELDS: Final = frozenset(("id", "created", "current", "replaces", "default-retention"))
+_EARLIEST: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+def write_import(imported: ImportedVersion) -> str:
+    fields = {"id": imported.version_id or "null", "created": imported.created.isoformat()}
+    for name, observed in (("current", imported.current), ("replaces", imported.replaces)):
+        if observed is not None:
+            fields[name] = f"{observed.modified.isoformat()}/{observed.etag}"
+    if imported.skips_default_retention:
+        fields["default-retention"] = "skip"
+    return urlencode(fields)
+
+
+def read_import(value: str) -> ImportedVersion:
+    """Parse the header. Raises ValueError with a sentence for the caller."""
+    pairs = parse_qsl(value, keep_blank_values=True)
+    fields = dict(pairs)
+    if len(fields) < len(pairs) or not {"id", "created"} <= fields.keys() <= _FIELDS:
+        raise ValueError("It needs id and created, and may have current, replaces and default-retention, once each.")
+    if fields.get("default-retention", "skip") != "skip":
+        raise ValueError("The only value of default-retention is skip.")
+    created = _time("created", fields["created"])
+    is_null = fields["id"] == "null"
+    if not is_null and not can_keep(fields["id"], created):
+        raise ValueError("A version with this time cannot have this id.")
+    if not is_null and "replaces" in fields:
+        raise ValueError("Only the null version can be replaced.")
+    return ImportedVersion(
+        NULL_VERSION if is_null else fields["id"],
+        created,
+        _observed(fields, "current"),
+        _observed(fields, "replaces"),
+        skips_default_retention="default-retention" in fields,
+    )
+
+
+def _observed(fields: dict[str, str], name: str) -> Observed | None:
+    if name not in fields:
+        return None
+    time, _, etag = fields[name].partition("/")
+    return Observed(_time(name, time), etag)
+
+
+def _time(name: str, text: str) -> datetime:
+    try:
+        time = datetime.fromisoformat(text)
+        if time.tzinfo is not None and time >= _EARLIEST:
+            return time.astimezone(UTC)
+    except (ValueError, OverflowError):
+        pass
+    raise ValueError(f"The field {name} must be an ISO 8601 time since 1970, with a time zone.")
