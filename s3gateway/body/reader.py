@@ -301,11 +301,13 @@ def open_body(
     )
 
 
-def open_file(source: PieceSource, headers: Mapping[bytes, bytes], settings: GatewaySettings) -> RequestBody:
-    """The file of an upload form, nothing read yet. `headers`: what its fields say, as headers would say it."""
+def open_file(
+    source: PieceSource, headers: Mapping[bytes, bytes], settings: GatewaySettings, *, length: int | None = None
+) -> RequestBody:
+    """Return the unread file of an upload form or an archive. `headers` are its fields or records, as headers."""
     return RequestBody(
         source,
-        length=None,
+        length=length,
         max_bytes=settings.max_put_bytes,
         payload=UNSIGNED,
         announced=announced_checksum(_checksum_values(headers)),

@@ -25,6 +25,10 @@ Header = tuple[bytes, bytes]
 USER_METADATA_PREFIX: Final = b"x-amz-meta-"
 _USER_METADATA_PREFIX_BYTES: Final = len(USER_METADATA_PREFIX)
 
+EXTRACT_METADATA: Final = "snowball-auto-extract"
+"""With the value `true` this is no metadata: it asks PutObject to unpack an archive."""
+_TOKEN: Final = re.compile(rb"[!#$%&'*+\-.^_`|~0-9A-Za-z]+")
+
 _CONTENT_HEADERS: Final = (
     (b"content-type", "content_type"),
     (b"content-encoding", "content_encoding"),
@@ -109,6 +113,14 @@ def parse_version_id(value: str) -> str:
     return NULL_VERSION if value == "null" else value
 
 
+def check_header_size(headers: Mapping[bytes, bytes], limit_bytes: int) -> None:
+    """Raise RequestHeaderSectionTooLarge if the names and values together exceed the limit."""
+    size_bytes = sum(map(len, headers)) + sum(map(len, headers.values()))
+    if size_bytes > limit_bytes:
+        fields = {"MaxSizeAllowed": str(limit_bytes), "Size": str(size_bytes)}
+        raise S3Error("RequestHeaderSectionTooLarge", fields=fields)
+
+
 def etag_header(etag: str) -> bytes:
     return b'"%b"' % etag.encode()
 
@@ -119,13 +131,16 @@ def etag_header(etag: str) -> bytes:
 def user_metadata(headers: Mapping[bytes, bytes], limit_bytes: int) -> dict[str, str]:
     """The `x-amz-meta-*` headers, names without the prefix; RFC 2047 words are decoded as S3 does.
 
-    Raises `MetadataTooLarge` beyond `limit_bytes` of names and values in UTF-8.
+    The request to unpack an archive is never stored: a tool that copies the object would send it to another store.
+    Raises `MetadataTooLarge` beyond `limit_bytes` of names and values in UTF-8, and InvalidArgument for a bad name.
     """
     found: dict[str, str] = {}
     for name, raw in headers.items():
         if name.startswith(USER_METADATA_PREFIX):
             value = header_text(raw)
             found[_metadata_name(name)] = decode_words(value) if "=?" in value else value
+    if EXTRACT_METADATA in found and found[EXTRACT_METADATA].strip().lower() == "true":
+        del found[EXTRACT_METADATA]
     size = len("".join((*found, *found.values())).encode())
     if size > limit_bytes:
         raise MetadataTooLarge(size, limit_bytes)
@@ -135,6 +150,9 @@ def user_metadata(headers: Mapping[bytes, bytes], limit_bytes: int) -> dict[str,
 @lru_cache(maxsize=512)
 def _metadata_name(header: bytes) -> str:
     """Without the prefix. Objects of one kind share their names."""
+    if _TOKEN.fullmatch(header) is None:  # Forms, archives and query strings can carry any name.
+        name = header_text(header)[:256]
+        raise invalid_argument(name, "", f"The metadata name {name!r} is not a valid name of an HTTP header.")
     return header_text(header[_USER_METADATA_PREFIX_BYTES:])
 
 

@@ -1,47 +1,41 @@
 """PutObject of an archive that is to be unpacked, as MinIO has it: each file of a tar becomes an object.
 
 Source: MinIO's documentation of `X-Amz-Meta-Snowball-Auto-Extract`. Entries are stored one after the other as they
-come, each with the rights, conditions, quotas and defaults of a PutObject of its own. Must not know: how a tar is read.
+come, each through the steps of a PutObject of its own and with its own line in the access log.
+Must not know: how a tar is read.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-import re
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
-from functools import lru_cache
 from typing import Final, NamedTuple
 
-from dataplane.access.actions import OBJECT_WRITE
 from dataplane.contracts import ObjectAttributes, WriteConditions
 from dataplane.errors import DomainError
 from dataplane.objects.digests import PARALLEL_PIECE_BYTES
 from dataplane.ports import Digest
 from dataplane.tasks.waiting import end
-from s3gateway.auth.payload import UNSIGNED
-from s3gateway.authorization.policy_actions import asked_actions
-from s3gateway.authorization.stages import Access
 from s3gateway.body.checksums import CHECKSUM_HEADER_PREFIX
-from s3gateway.body.reader import RequestBody
+from s3gateway.body.reader import RequestBody, open_file
+from s3gateway.body.tar_headers import entry_headers
 from s3gateway.body.tar_reader import TarEntry, TarReader
 from s3gateway.body.unpacked import UnpackedSource
 from s3gateway.error_map import to_s3_error
-from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
-from s3gateway.http.headers import USER_METADATA_PREFIX, etag_header, user_metadata
+from s3gateway.http.errors import S3Error
+from s3gateway.http.headers import EXTRACT_METADATA, USER_METADATA_PREFIX, check_header_size, etag_header
 from s3gateway.http.preconditions import write_conditions
 from s3gateway.http.request import header_text
 from s3gateway.http.response import Response
-from s3gateway.http.stream import PieceSource
-from s3gateway.operations.asked_acl import new_attributes
 from s3gateway.operations.call import Call
-from s3gateway.operations.sealing import sealed
+from s3gateway.operations.new_object import new_object
+from s3gateway.operations.subrequest_log import Subrequest, SubrequestKind, failed, log_subrequests
 from s3gateway.routing.addressing import check_key
 
 logger = logging.getLogger(__name__)
 
-EXTRACT: Final = b"x-amz-meta-snowball-auto-extract"
+EXTRACT: Final = USER_METADATA_PREFIX + EXTRACT_METADATA.encode()
 MAX_ENTRIES: Final = 100_000
 """In one archive: the client waits for all of them."""
 
@@ -65,10 +59,6 @@ _OF_THE_ARCHIVE: Final = (
     b"content-md5",
 )
 """What such headers begin with: all others are meant for its objects (metadata, tags, locks, encryption ...)."""
-_RECORD_PREFIX: Final = "minio.metadata."
-"""Of records in pax headers that minio-go writes: headers of one object."""
-_VERSION_RECORD: Final = "minio.versionId"
-_CONTROL: Final = re.compile(rb"[\x00-\x08\x0a-\x1f\x7f]")
 
 
 def asks_to_extract(headers: Mapping[bytes, bytes]) -> bool:
@@ -102,14 +92,7 @@ class _Wanted(NamedTuple):
     entry: TarEntry
     attributes: ObjectAttributes
     conditions: WriteConditions
-    source: PieceSource
-
-
-class _Asked(NamedTuple):
-    """By the headers of an object."""
-
-    attributes: ObjectAttributes
-    policy_actions: tuple[str, ...]
+    body: RequestBody
 
 
 class _Bytes:
@@ -131,8 +114,7 @@ class _Extraction:
         self._prefix = header_text(asked.get(_PREFIX, b"")).strip("/")
         self._ignores_folders, self._ignores_errors = _is_true(asked, _IGNORE_FOLDERS), _is_true(asked, _IGNORE_ERRORS)
         self._shared = {name: value for name, value in asked.items() if not name.startswith(_OF_THE_ARCHIVE)}
-        self._common: _Asked | None = None
-        """Of entries that bring no more than metadata."""
+        self._unlogged: list[Subrequest] = []
         self._waiting: dict[str, _Wanted] = {}
         """By key."""
         self._waiting_bytes = 0
@@ -144,18 +126,22 @@ class _Extraction:
         """Raises S3Error for this entry or one before it, by name."""
         if entry.folder and (self._ignores_folders or not entry.name.strip("./")):
             return
+        key = ""
         try:
-            key, attributes = await self._allowed(entry)
-            small = entry.size <= _SMALL_BYTES
-            source = _Bytes(await self._reader.rest()) if small else self._reader
+            key = _key(entry, self._prefix)
+            wanted = await self._admit(entry, key)
         except (DomainError, S3Error) as error:
+            name = key or entry.name[:256].encode(errors="replace").decode()
+            self._unlogged.append(failed(SubrequestKind.ARCHIVE_ENTRY, name, error))
             self._fail(entry, error)
+            if len(self._unlogged) >= _TOGETHER:
+                await self._log()
             return
         if key in self._waiting:  # the last one of a name stays, as in a folder
             await self._begin()
-        self._waiting[key] = _Wanted(entry, attributes, write_conditions(self._call.request.headers), source)
+        self._waiting[key] = wanted
         self._waiting_bytes += entry.size
-        if not small:
+        if entry.size > _SMALL_BYTES:
             await self.flush()  # what follows it in the archive cannot be read before
         elif len(self._waiting) == _TOGETHER or self._waiting_bytes > _TOGETHER_BYTES - _SMALL_BYTES:
             await self._begin()
@@ -166,8 +152,9 @@ class _Extraction:
         await self._settle()
 
     async def end(self) -> None:
-        """Nothing is stored any more when it returns."""
+        """Stop storing, and log what was stored before the request broke off."""
         await end(*self._storing)
+        await self._log()
 
     async def _begin(self) -> None:
         """Begins to store what waits, once all before it is stored."""
@@ -177,48 +164,44 @@ class _Extraction:
 
     async def _settle(self) -> None:
         results = await asyncio.gather(*self._storing, return_exceptions=True)
-        stored, self._storing = self._storing, {}
-        self.stored += results.count(None)
-        for entry, error in zip(stored.values(), results, strict=True):
+        entries, self._storing = self._storing.values(), {}
+        await self._log()
+        for entry, error in zip(entries, results, strict=True):
             if error is not None:
                 self._fail(entry, error)
 
-    async def _allowed(self, entry: TarEntry) -> tuple[str, ObjectAttributes]:
-        """Asks whatever a request of its own would be asked."""
+    async def _log(self) -> None:
+        unlogged, self._unlogged = self._unlogged, []
+        await log_subrequests(self._call, self._call.bucket, unlogged)
+
+    async def _admit(self, entry: TarEntry, key: str) -> _Wanted:
+        """Take the entry through the steps of PutObject, as if the request had this key and the entry's headers."""
         if entry.special:
             raise S3Error("InvalidRequest", f"It is {entry.special}; an archive to unpack has files and folders only.")
         call = self._call
-        key = call.context.key = _key(entry, self._prefix)
-        own = _own_headers(entry)
-        headers = call.request.headers = {**self._shared, **own}
-        attributes, policy_actions = await self._asked(own, headers)
-        await call.authorization.require(Access(OBJECT_WRITE, policy_actions, call.bucket, key))
-        return key, await sealed(call, headers, attributes)
-
-    async def _asked(self, own: Mapping[bytes, bytes], headers: Mapping[bytes, bytes]) -> _Asked:
-        """What most entries have in common is found out once for the archive."""
-        if not all(name.startswith(USER_METADATA_PREFIX) for name in own):
-            return await self._asked_by(headers)
-        if self._common is None:
-            shared = {name: value for name, value in headers.items() if not name.startswith(USER_METADATA_PREFIX)}
-            self._common = await self._asked_by(shared)
-        attributes, policy_actions = self._common
-        metadata = user_metadata(headers, self._call.settings.max_user_metadata_bytes)
-        return _Asked(replace(attributes, user_metadata=metadata), policy_actions)
-
-    async def _asked_by(self, headers: Mapping[bytes, bytes]) -> _Asked:
-        call = self._call
-        operation = call.context.operation
-        assert operation is not None, "it was found before its handler"
-        return _Asked(await new_attributes(call, headers), asked_actions(operation, call.request))
+        headers = {**self._shared, **entry_headers(entry.records)}
+        check_header_size(headers, call.settings.max_header_bytes)
+        archive = call.context.key, call.request.headers
+        call.context.key, call.request.headers = key, headers
+        try:
+            await call.authorization.before_look_up()
+            attributes = await new_object(call, headers, size=entry.size)
+        finally:
+            call.context.key, call.request.headers = archive
+        source = _Bytes(await self._reader.rest()) if entry.size <= _SMALL_BYTES else self._reader
+        body = open_file(source, headers, call.settings, length=entry.size)
+        body.expect_object()
+        return _Wanted(entry, attributes, write_conditions(headers), body)
 
     async def _put(self, key: str, wanted: _Wanted) -> None:
-        call = self._call
-        body = RequestBody(
-            wanted.source, length=wanted.entry.size, max_bytes=call.settings.max_put_bytes, payload=UNSIGNED
-        )
-        body.expect_object()
-        await call.objects.put(call.bucket, key, body, wanted.attributes, wanted.conditions)
+        call, kind = self._call, SubrequestKind.ARCHIVE_ENTRY
+        try:
+            result = await call.objects.put(call.bucket, key, wanted.body, wanted.attributes, wanted.conditions)
+        except (DomainError, S3Error) as error:
+            self._unlogged.append(failed(kind, key, error))
+            raise
+        self.stored += 1
+        self._unlogged.append(Subrequest(kind, key, result.version_id, result.size, result.etag))
 
     def _fail(self, entry: TarEntry, error: BaseException) -> None:
         """Raises it, unless it is the entry's own and may be ignored."""
@@ -232,8 +215,7 @@ class _Extraction:
 
 async def extract_archive(call: Call) -> Response:
     """200 with the MD5 of the archive as ETag, once all is stored. What came before a refused entry stays."""
-    request, context, body = call.request, call.context, call.body
-    asked, archive_key = request.headers, context.key
+    body = call.body
     body.expect_object(default=None)
     if body.length is not None and body.length < call.settings.segment_bytes:
         await call.hold(call.settings.segment_bytes - body.length)  # a small archive may unpack to large objects
@@ -253,13 +235,10 @@ async def extract_archive(call: Call) -> Response:
             failure = earlier
         raise _named(failure, "", f" Objects stored before: {extraction.stored}.") from error
     finally:
-        request.headers, context.key = asked, archive_key
         await extraction.end()
     if extraction.skipped:
         counts = {"skipped": extraction.skipped, "stored": extraction.stored}
-        logger.warning(
-            "Skipped entries of an archive", extra={"bucket": call.bucket.name, "key": archive_key, **counts}
-        )
+        logger.warning("Skipped entries of an archive", extra={"bucket": call.bucket.name, "key": call.key, **counts})
     return Response(200, [(b"etag", etag_header(body.md5_hex))])
 
 
@@ -285,22 +264,6 @@ def _key(entry: TarEntry, prefix: str) -> str:
     if prefix:
         steps.insert(0, prefix)
     return check_key("/".join(steps) + ("/" if entry.folder else ""))
-
-
-def _own_headers(entry: TarEntry) -> dict[bytes, bytes]:
-    if entry.records.get(_VERSION_RECORD):
-        raise not_implemented(f"{_VERSION_RECORD} in an archive")
-    found = {name: value.encode() for record, value in entry.records.items() if (name := _header_of(record))}
-    if _CONTROL.search(b"".join((*found, *found.values()))):
-        name, value = next(pair for pair in found.items() if _CONTROL.search(b"".join(pair)))
-        raise invalid_argument(name.decode()[:256], value.decode()[:256], "A header cannot hold control characters.")
-    return found
-
-
-@lru_cache(maxsize=512)
-def _header_of(record: str) -> bytes:
-    """b"" where it brings none. Entries of an archive share their names."""
-    return record[len(_RECORD_PREFIX) :].lower().encode() if record.startswith(_RECORD_PREFIX) else b""
 
 
 def _is_true(headers: Mapping[bytes, bytes], name: bytes) -> bool:

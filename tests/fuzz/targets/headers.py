@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -53,10 +54,13 @@ def _date(value: bytes) -> None:
 
 def _metadata(value: bytes) -> None:
     try:
-        found = user_metadata({b"x-amz-meta-a": value, b"x-amz-meta-" + value[:20].lower(): b"1"}, LIMIT)
+        found = user_metadata({b"x-amz-meta-a": value}, LIMIT)
+        with contextlib.suppress(S3Error):  # The name is not that of a header.
+            found = user_metadata({b"x-amz-meta-" + value[:20].lower(): b"1"}, LIMIT) | found
     except MetadataTooLarge:
         return
     for name, text in found.items():
+        assert not name or (name.isascii() and name.isprintable() and " " not in name)
         assert len(name.encode()) + len(text.encode()) <= LIMIT
     lines = list(user_metadata_headers({"a": found["a"]}))
     _check_lines(lines)

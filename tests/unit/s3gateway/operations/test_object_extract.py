@@ -132,3 +132,32 @@ async def test_only_true_asks_for_it(client: GatewayClient) -> None:
     archive = tar_of({"a": b"1"})
     await client.put("/data/x.tar", archive, headers={"X-Amz-Meta-Snowball-Auto-Extract": "false"})
     assert await keys(client) == ["x.tar"]
+
+
+@pytest.mark.parametrize(
+    ("header", "value", "code"),
+    [
+        ("content-disposition", "a" * 60_000, "RequestHeaderSectionTooLarge"),
+        ("x-amz-meta-a b", "1", "InvalidArgument"),
+        ("x-amz-meta-a", "1\r\nx: y", "InvalidArgument"),
+        ("x-amz-meta-a", "a" * 10_000, "MetadataTooLarge"),
+        ("content-md5", base64.b64encode(bytes(16)).decode(), "BadDigest"),
+        ("x-amz-checksum-crc32", "AAAAAA==", "BadDigest"),
+        ("if-match", '"another"', "NoSuchKey"),
+    ],
+    ids=["size", "name", "control", "metadata", "md5", "checksum", "precondition"],
+)
+async def test_records_are_checked_like_headers(client: GatewayClient, header: str, value: str, code: str) -> None:
+    reply = await extract(client, tar_of({"a": b"1"}, records={f"minio.metadata.{header}": value}))
+    assert (reply.code, await keys(client)) == (code, [])
+
+
+@pytest.mark.parametrize("value", ["true", "TRUE", "=?UTF-8?B?dHJ1ZQ==?="])
+async def test_the_request_to_unpack_is_never_stored(client: GatewayClient, value: str) -> None:
+    metadata = {"x-amz-meta-snowball-auto-extract": value, "x-amz-meta-kept": "1"}
+    await extract(client, tar_of({"entry": b"1"}, records={f"minio.metadata.{n}": v for n, v in metadata.items()}))
+    copy = {"x-amz-copy-source": "data/entry", "x-amz-metadata-directive": "REPLACE"}
+    assert (await client.put("/data/copy", b"", headers={**copy, **metadata})).status == 200
+    for key in ("entry", "copy"):
+        stored = (await client.head(f"/data/{key}")).headers
+        assert [name for name in stored if name.startswith("x-amz-meta-")] == ["x-amz-meta-kept"]
