@@ -2,13 +2,28 @@
 
 from __future__ import annotations
 
+import re
 import sys
 from argparse import ArgumentParser
-from typing import Any
+from collections.abc import Callable
+from typing import Any, Final
 
-from django.core.management.base import BaseCommand, CommandError
+from django.core.management.base import BaseCommand, CommandError, OutputWrapper
 
 from control.management.spelling import spelled
+
+_CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]|\r(?!\n)")
+"""Control characters other than tabs and line ends, Unicode's line separators, and bidirectional overrides."""
+
+
+class _EscapingOutput(OutputWrapper):
+    """Keeps user data from controlling the terminal. The escapes are JSON's, so JSON output keeps its meaning.
+
+    Line breaks pass. A command that prints one value a line must also use `printable`.
+    """
+
+    def write(self, msg: str = "", style_func: Callable[[str], str] | None = None, ending: str | None = None) -> None:  # type: ignore[override]
+        super().write(_CONTROL.sub(lambda found: f"\\u{ord(found[0]):04x}", msg), style_func, ending)
 
 
 class AnvilCommand(BaseCommand):
@@ -25,6 +40,10 @@ class AnvilCommand(BaseCommand):
         return parser
 
     def execute(self, *args: Any, **options: Any) -> Any:
+        error_style = self.stderr.style_func
+        self.stdout = _EscapingOutput(options.pop("stdout", None) or sys.stdout)
+        self.stderr = _EscapingOutput(options.pop("stderr", None) or sys.stderr)
+        self.stderr.style_func = error_style
         try:
             return super().execute(*args, **options)
         except CommandError as error:

@@ -12,6 +12,7 @@ from django.core.management.base import CommandError
 
 from anvil_site.management.s3_requests import Caller, ask, bucket_and_prefix, caller_of_environment
 from control.management.command import AnvilCommand
+from control.management.output import printable
 
 _PAGE: Final = 1_000
 _OPERATORS: Final[Mapping[str, str]] = {
@@ -139,6 +140,5 @@ def _as_json(hit: Mapping[str, Any]) -> str:
 
 
 def _as_text(hit: Mapping[str, Any]) -> str:
-    key = "".join(character if character.isprintable() else repr(character)[1:-1] for character in hit["key"])
-    snippet = f"\n    {hit['snippet']}" if "snippet" in hit else ""
-    return f"{hit['modified']}  {hit['size']:>12}  {key}{snippet}"
+    snippet = f"\n    {printable(hit['snippet'])}" if "snippet" in hit else ""
+    return f"{hit['modified']}  {hit['size']:>12}  {printable(hit['key'])}{snippet}"

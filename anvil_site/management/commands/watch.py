@@ -12,6 +12,7 @@ from django.core.management.base import CommandError
 from anvil_site.management.s3_requests import bucket_and_prefix, caller_of_environment
 from anvil_site.management.watch_client import Told, WatchRefused, follow
 from control.management.command import AnvilCommand
+from control.management.output import printable
 
 
 class Command(AnvilCommand):
@@ -56,8 +57,9 @@ def _as_json(told: Told) -> str:
 
 def _as_text(told: Told) -> str:
     if told.kind == "object":
-        return f"{told.data['lastModified']}  {'object':<32} {told.data['key']}"
+        return f"{told.data['lastModified']}  {'object':<32} {printable(told.data['key'])}"
     if told.kind == "change":
         data = told.data
-        return f"{data['eventTime']}  {data['eventName'][3:]:<32} {unquote_plus(data['s3']['object']['key'])}"
+        key = printable(unquote_plus(data["s3"]["object"]["key"]))
+        return f"{data['eventTime']}  {data['eventName'][3:]:<32} {key}"
     return ""

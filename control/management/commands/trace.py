@@ -8,7 +8,7 @@ from argparse import ArgumentParser
 from collections.abc import Mapping
 from typing import Any
 
-from control.management.output import ControlCommand
+from control.management.output import ControlCommand, printable
 
 ASK_EVERY_SECONDS = 0.5
 
@@ -47,7 +47,7 @@ class Command(ControlCommand):
         if self._format != "table":
             self.stdout.write(json.dumps(line, ensure_ascii=False))
         else:
-            path = "".join(letter if letter.isprintable() else "\ufffd" for letter in line["path"])
+            path = printable(line["path"])
             self.stdout.write(
                 f"{line['time'][11:23]}  {line['status']:3}  {line['duration_ms']:>9.1f} ms  {line['operation']:<22}  "
                 f"{path}  {line['error']}".rstrip()
