@@ -9,6 +9,7 @@ from django.db import transaction
 
 from control.models import Tenant
 from control.relations import change_rows, relation_rows, schemas
+from control.relations.caveat_checks import check_caveat_values
 from control.services import audit
 from control.services.origin import Origin
 from dataplane.authz.questions import (
@@ -44,6 +45,7 @@ def write(tenant: Tenant, updates: Sequence[Update], conditions: Sequence[Condit
             check_names(update.relationship)
             if update.change is not Change.DELETE:
                 check_fits(schema, update.relationship)
+                check_caveat_values(schema, update.relationship)
         _require(tenant.pk, conditions)
         by_change = {change: [each.relationship for each in updates if each.change is change] for change in Change}
         changed = [Update(Change.TOUCH, each.relationship) for each in updates if each.change is not Change.DELETE]

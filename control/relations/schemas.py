@@ -12,6 +12,7 @@ from django.db.models.functions import Now
 
 from control.models import Relation, RelationSchema, Tenant
 from control.relations import change_rows
+from control.relations.caveat_checks import check_caveats
 from control.services import audit
 from control.services.origin import Origin
 from dataplane.authz.questions import SchemaInUse
@@ -60,6 +61,7 @@ def write(tenant: Tenant, text: str, *, origin: Origin) -> Schema:
     """Raises `InvalidArgument`, and `SchemaInUse` where there are relationships that it has no place for."""
     schema = parse_schema(text)
     check_schema(schema)
+    check_caveats(schema)
     with transaction.atomic():
         if not Tenant.objects.select_for_update(no_key=True).filter(pk=tenant.pk).exists():
             raise NoSuchResource("tenant", tenant.name)

@@ -28,23 +28,45 @@ from dataplane.errors import InvalidArgument
 MAX_LOOPS: Final = 2
 """`all`, `exists`, `filter`, `map` in one expression: each may go over all that the others yield."""
 _DURATION = re.compile(r"[+-]?(?:\d+(?:\.\d+)?(?:ns|us|ms|s|m|h|d))+")
-_LOOP = re.compile(r"\.(?:all|exists|exists_one|filter|map)\s*\(")
+_LOOPS: Final = frozenset(("all", "exists", "exists_one", "filter", "map"))
+_BUILT_IN: Final = frozenset((*evaluation.base_functions, "dyn", "has", "in_cidr", *_LOOPS))
+"""Functions, macros and names of types."""
 
 
 def check_caveat(caveat: Caveat) -> None:
-    """Raises `InvalidArgument` where the expression or a parameter's type cannot be read."""
+    """Raise `InvalidArgument` if a parameter's type or the expression is malformed, or uses an undefined name."""
     for name, type_name in caveat.parameters.items():
         _converter(type_name, name)
-    if len(_LOOP.findall(caveat.expression)) > MAX_LOOPS:
+    nodes = list(_program(caveat.expression).ast.iter_subtrees())
+    methods = [node for node in nodes if node.data == "member_dot_arg"]
+    loops = [node for node in methods if node.children[1] in _LOOPS]
+    if len(loops) > MAX_LOOPS:
         raise InvalidArgument("caveat", caveat.name, f"more than {MAX_LOOPS} of all, exists, filter and map in it")
-    _program(caveat.expression)
+    functions = {str(node.children[1]) for node in methods}
+    functions |= {str(node.children[0]) for node in nodes if node.data in ("ident_arg", "dot_ident_arg")}
+    if unknown := functions - _BUILT_IN:
+        raise InvalidArgument("caveat", caveat.name, f"it calls {min(unknown)!r}, which is not a supported function")
+    variables = {str(node.children[0]) for node in nodes if node.data in ("ident", "dot_ident")}
+    if unknown := variables - caveat.parameters.keys() - _BUILT_IN - {_loop_variable(loop) for loop in loops}:
+        raise InvalidArgument("caveat", caveat.name, f"it uses {min(unknown)!r}, which is not one of its parameters")
+
+
+def _loop_variable(loop: Any) -> str:
+    """Return the first argument of a macro such as `items.all(item, item > 0)`."""
+    names = (node for arguments in loop.children[2:] for node in arguments.children[0].find_data("ident"))
+    return next((str(node.children[0]) for node in names), "")
+
+
+def converted(caveat: Caveat, given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the caveat's parameters among `given` as CEL values. Raises `InvalidArgument` for a wrong type."""
+    types = caveat.parameters
+    return {name: _converter(types[name], name)(value) for name, value in given.items() if name in types}
 
 
 def is_met(caveat: Caveat, written: Mapping[str, Any], said: Mapping[str, Any]) -> Answer:
     """Raises `InvalidArgument` for a value of another type than the parameter's."""
-    given = {name: value for name, value in {**said, **written}.items() if name in caveat.parameters}
-    values = {name: _converter(caveat.parameters[name], name)(value) for name, value in given.items()}
-    absent = caveat.parameters.keys() - given.keys()
+    values = converted(caveat, {**said, **written})
+    absent = caveat.parameters.keys() - values.keys()
     try:
         result = _program(caveat.expression).evaluate(values)
     except CELEvalError as error:
@@ -53,6 +75,8 @@ def is_met(caveat: Caveat, written: Mapping[str, Any], said: Mapping[str, Any]) 
         raise InvalidArgument("caveat context", caveat.name, f"its expression fails: {error.args[0]}"[:300]) from error
     if isinstance(result, Exception):
         return Answer(None, frozenset(absent)) if absent else NO
+    if not isinstance(result, (bool, celtypes.BoolType)):
+        raise InvalidArgument("caveat", caveat.name, "its expression must be true or false, but has another type")
     return YES if result else NO
 
 
@@ -131,7 +155,7 @@ def _converter(type_name: str, name: str) -> Callable[[Any], Any]:
             f"there are the types {', '.join(_SIMPLE)}, list<...> and map<...>",
         )
 
-    def converted(value: Any) -> Any:
+    def convert_one(value: Any) -> Any:
         try:
             return convert(value)
         except (ValueError, TypeError, OverflowError, binascii.Error) as error:
@@ -139,7 +163,7 @@ def _converter(type_name: str, name: str) -> Callable[[Any], Any]:
                 "caveat context", f"{name}={str(value)[:80]}", f"it must be of type {type_name}"
             ) from error
 
-    return converted
+    return convert_one
 
 
 def _expect(value: Any, kind: type, type_name: str, name: str) -> Any:

@@ -28,7 +28,7 @@ from dataplane.authz.questions import (
 )
 from dataplane.authz.relationship import Relationship, Subject, Thing, parse_relationship
 from dataplane.authz.schema_text import parse_schema
-from dataplane.errors import OverLimit, PreconditionFailed, RelationshipExists
+from dataplane.errors import InvalidArgument, OverLimit, PreconditionFailed, RelationshipExists
 
 SCHEMA = """
 use expiration
@@ -227,3 +227,15 @@ def _random(schema: Any, chance: random.Random) -> Relationship:
     return Relationship(
         Thing(type_name, chance.choice(ids[type_name])), relation, Subject(allowed.type, subject_id, allowed.relation)
     )
+
+
+def test_caveats_and_their_values_are_checked_before_they_are_stored(tenant: Tenant, origin: Origin) -> None:
+    text = "caveat early(hour int) {{ {} }} definition user {{}} definition door {{ relation key: user with early }}"
+    for expression in ("hour <", "huor < 9"):
+        with pytest.raises(InvalidArgument, match="caveat"):
+            schemas.write(tenant, text.format(expression), origin=origin)
+    assert schemas.read(tenant.pk) == ""
+    schemas.write(tenant, text.format("hour < 9"), origin=origin)
+    wrong = parse_relationship('door:front#key@user:ann[early:{"hour":"eight"}]')
+    with pytest.raises(InvalidArgument, match="must be of type int"):
+        relationships.write(tenant, [Update(Change.TOUCH, wrong)], origin=origin)

@@ -121,6 +121,7 @@ def test_unknown_objects_are_asked_for() -> None:
         ({"until": "timestamp"}, "until > timestamp('2026-01-01T00:00:00Z')", {"until": "2027-01-01T00:00:00Z"}, True),
         ({"wait": "duration"}, "wait < duration('1h')", {"wait": "90m"}, False),
         ({"wait": "string"}, "duration(wait) < duration('1h')", {"wait": "59m59s"}, True),
+        ({"all": "list<int>"}, "all.exists(n, n > 1 && type(n) == int)", {"all": [1, 2]}, True),
         ({"one": "bool", "other": "bool"}, "one || other", {"one": True}, True),
         ({"one": "bool", "other": "bool"}, "one || other", {"one": False}, None),
         ({"of": "map<int>"}, "of.size == 3", {"of": {"size": 3}}, True),
@@ -146,8 +147,16 @@ def test_a_text_that_is_no_duration_is_refused_at_once(type_name: str) -> None:
         ({"one": "int"}, "one ==", "it is no expression of CEL"),
         ({"one": "number"}, "one == 1", "there are the types"),
         ({"one": "list<int>"}, "one.all(a, one.all(b, one.all(c, a == b)))", "more than 2 of all"),
+        ({"hour": "int"}, "huor < 18", "'huor', which is not one of its parameters"),
+        ({"one": "list<int>"}, "one.all(a, b > 0)", "'b', which is not one of its parameters"),
+        ({"name": "string"}, "name.beginsWith('a')", "'beginsWith', which is not a supported function"),
     ],
 )
 def test_a_caveat_that_cannot_be_used(parameters: dict[str, str], expression: str, reason: str) -> None:
     with pytest.raises(InvalidArgument, match=reason):
         check_caveat(Caveat("tested", parameters, expression))
+
+
+def test_a_caveat_that_is_neither_true_nor_false_allows_nothing() -> None:
+    with pytest.raises(InvalidArgument, match="must be true or false"):
+        is_met(Caveat("tested", {"name": "string"}, "name"), {}, {"name": "ann"})
