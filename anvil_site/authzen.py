@@ -17,7 +17,8 @@ from dataplane.authz.evaluate import Answer
 from dataplane.authz.port import Relations
 from dataplane.authz.questions import Question
 from dataplane.authz.relationship import Subject, Thing
-from dataplane.native.callers import Callers, require
+from dataplane.native import client_metadata
+from dataplane.native.callers import Callers
 
 logger = logging.getLogger(__name__)
 
@@ -50,9 +51,10 @@ class Evaluations:
         status = 200
         answer: dict[str, Any] | str = ""
         try:
-            principal = await self._callers.principal(_Metadata(scope))
+            metadata = _Metadata(scope)
+            await self._callers.principal(metadata)  # The body of an unknown caller is not read.
             question = question_of(await _read(receive))
-            require(principal, RELATION_READ, question.thing.type)
+            principal = await self._callers.require_relations(metadata, [(RELATION_READ, question.thing.type)])
             [found] = await self._relations.check(principal.tenant_id, [question])
             if not isinstance(found, Answer):
                 raise found
@@ -110,10 +112,19 @@ async def _read(receive: Callable[[], Awaitable[Message]]) -> bytes:
 
 
 class _Metadata:
-    """The headers, as `Callers` reads those of gRPC."""
+    """The headers in the form of gRPC metadata. The client's address and scheme come from the connection only."""
 
     def __init__(self, scope: Mapping[str, Any]) -> None:
-        self._headers = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in scope["headers"]]
+        sent: dict[str, str] = {}
+        for raw_name, raw_value in scope["headers"]:
+            name, value = raw_name.decode("latin-1"), raw_value.decode("latin-1")
+            if not name.startswith(client_metadata.PREFIX):
+                sent[name] = f"{sent[name]},{value}" if name in sent else value
+        sent[client_metadata.ADDRESS] = (scope.get("client") or ("",))[0]
+        sent[client_metadata.SCHEME] = scope.get("scheme", "http")
+        if "user-agent" in sent:
+            sent[client_metadata.AGENT] = sent["user-agent"]
+        self._headers = list(sent.items())
 
     def invocation_metadata(self) -> list[tuple[str, str]]:
         return self._headers

@@ -30,7 +30,8 @@ class AccessQuestion:
         """Whose rules speak in it too; "": no bucket's."""
         from dataplane.access.policy.document import ARN_PREFIX  # noqa: PLC0415 - most commands explain nothing
 
-        if not self.action.startswith("s3:") or self.action in ("s3:CreateBucket", "s3:ListAllMyBuckets"):
+        action = self.action.lower()
+        if not action.startswith("s3:") or action in ("s3:createbucket", "s3:listallmybuckets"):
             return ""
         return self.resource.removeprefix(ARN_PREFIX).partition("/")[0]
 
@@ -47,6 +48,8 @@ class Voice(NamedTuple):
 class Explanation:
     decision: Decision
     voices: tuple[Voice, ...]
+    note: str = ""
+    """What could not be taken into account, as a sentence."""
 
     @property
     def deciding(self) -> list[Voice]:

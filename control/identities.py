@@ -26,6 +26,7 @@ def app_principal(app: App, access_key: str, *, accountless_tenant: str) -> Prin
         policies=_policies(app),
         accountless=app.tenant.name == accountless_tenant,
         rates=rates_of(app.tenant),
+        quota_bytes=app.tenant.quota_bytes,
     )
 
 
@@ -42,6 +43,7 @@ def role_principal(role: IamRole, *, accountless_tenant: str) -> Principal:
         policies=_policies(role),
         accountless=role.tenant.name == accountless_tenant,
         rates=rates_of(role.tenant),
+        quota_bytes=role.tenant.quota_bytes,
     )
 
 

@@ -112,6 +112,8 @@ class Principal:
     accountless: bool = False
     """Whether ARNs leave out the account (the tenant), as Ceph's do."""
     rates: Rates | None = None
+    quota_bytes: int | None = None
+    """The byte quota of its tenant, for writes that go to no bucket."""
 
     @property
     def account(self) -> str:

@@ -131,7 +131,7 @@ def _deployment(options: Options) -> Deployment:
     def explain(question: AccessQuestion) -> Explanation:
         from anvil_site.management import explanation  # noqa: PLC0415 - knows the whole S3 gateway
 
-        return explanation.explain(question, accountless=accountless)
+        return explanation.explain(question, accountless=accountless, region=options.region)
 
     return Deployment(
         KeyRing(current, keys),

@@ -1,4 +1,7 @@
-"""Why an app or a role may do something, or not: the decision, and every grant and statement that speaks in it."""
+"""Why an app or a role is allowed or denied an action: the decision, and every grant and statement that applies.
+
+The decision comes from the code that serves real requests. This module only lists what applies.
+"""
 
 from __future__ import annotations
 
@@ -6,66 +9,148 @@ import json
 import time
 from collections.abc import Iterator
 from dataclasses import replace
+from ipaddress import ip_address
 
+from anvil_site.management.explained_request import ExplainedRequest, S3Action, s3_action
 from control.directory import load_bucket
 from control.explanations import AccessQuestion, Explanation, Voice
+from control.iam import sts
+from control.iam.handover import Handover
 from control.identities import app_principal, role_principal
 from control.models import App
 from control.relations import checks
-from control.services.buckets import bucket_documents
 from control.services.iam import managed
 from control.services.iam.sources import Source, policies_of
-from dataplane.access.acl import Ownership, read_acl
-from dataplane.access.decide import Decision, Reason, consult, decide, decide_administration
+from dataplane.access import actions
+from dataplane.access.decide import (
+    Decision,
+    Reason,
+    consult,
+    decide_administration,
+    decide_assumption,
+    decide_relation,
+    decide_resource,
+    relations_arn,
+)
 from dataplane.access.grants import matches
-from dataplane.access.policy.document import ARN_PREFIX, Policy, Question
+from dataplane.access.policy.document import ARN_PREFIX, DENIES_ALL, Policy, Question
 from dataplane.access.policy.identity import IdentityPolicies, parse_identity_policy, read_stored, united
-from dataplane.access.policy.parse import parse_policy
-from dataplane.access.rules import NO_BLOCK, BucketRules
 from dataplane.authz.bucket_schema import subject_of
 from dataplane.contracts import BucketRecord, DocumentKind, Principal
 from dataplane.errors import InvalidArgument
-from s3gateway.authorization.condition_values import ConditionValues
-from s3gateway.authorization.policies import read_public_access
-from s3gateway.authorization.policy_actions import named_actions
+from dataplane.metadata.models import VectorBucketRow
+from s3gateway.authorization.condition_values import ConditionValues, Known
 from s3gateway.authorization.relationships import PERMISSIONS, deciding, governs
-from s3gateway.http.client_address import Origin
+from s3gateway.http.client_address import origin_of
 from s3gateway.http.request import S3Request
-from s3gateway.routing.table import OPERATIONS
+from s3gateway.vectors.call import SERVICE, read_vector_policy
 
 
-def explain(asked: AccessQuestion, *, accountless: str) -> Explanation:
-    """Conditions are judged as for a request that says nothing of itself but where it comes from. An object's own ACL
-    is not looked at."""
-    owner, action, resource = asked.owner, asked.action, asked.resource.removeprefix(ARN_PREFIX)
+def explain(asked: AccessQuestion, *, accountless: str, region: str) -> Explanation:
+    """Decide a request that has a source address and no headers. `region` is the one whose database is at hand."""
+    _check(asked)
     principal, sources = _principal(asked, accountless)
-    origin = Origin(asked.source_ip or None, None)
-    values = ConditionValues(S3Request("GET", b"/", b"", {}), principal, origin, time.time())
-    if owner.boundary is not None:
-        sources.append(Source(f"permissions boundary {owner.boundary.name}", managed.text_of(owner.boundary)))
-    if not action.startswith("s3:"):
-        question = Question(principal, True, (action,), resource, values)
-        decision = decide_administration(principal, action, resource, values)
-        return Explanation(decision, (*_of_grants(principal, "*", "*"), *_of_policies(sources, question)))
+    if asked.owner.boundary is not None:
+        boundary = asked.owner.boundary
+        sources.append(Source(f"permissions boundary {boundary.name}", managed.text_of(boundary)))
+    service = asked.action.partition(":")[0].lower()
+    if service == "s3":
+        return _explain_s3(asked, principal, sources, region)
+    request = S3Request("POST", b"/", b"", {}, client_host=asked.source_ip)
+    values = ConditionValues(request, principal, origin_of(request, ()), time.time())
+    question = Question(principal, True, (asked.action,), asked.resource, values)
+    if service == "relation":
+        return _explain_relation(principal, question, sources)
+    voices = (*_of_grants(principal, actions.EVERYTHING, actions.EVERYTHING), *_of_policies(sources, question))
+    if service == SERVICE:
+        return _explain_vectors(principal, question, voices)
+    if asked.action.lower() == "sts:assumerole":
+        return _explain_assumption(principal, question, voices, accountless)
+    return Explanation(decide_administration(principal, asked.action, asked.resource, values), voices)
 
-    right = _right(action)
+
+def _check(asked: AccessQuestion) -> None:
+    if "\0" in asked.resource:
+        raise InvalidArgument("resource", asked.resource[:100], "it cannot contain the NUL character.")
+    try:
+        ip_address(asked.source_ip or "::")
+    except ValueError:
+        raise InvalidArgument("source address", asked.source_ip[:100], "it is not an IP address.") from None
+
+
+def _explain_s3(asked: AccessQuestion, principal: Principal, sources: list[Source], region: str) -> Explanation:
+    action = s3_action(asked.action)
+    bucket_name, _, path = asked.resource.removeprefix(ARN_PREFIX).partition("/")
     bucket = load_bucket(asked.bucket) if asked.bucket else None
-    rules, policy = _rules(bucket)
-    own = bucket is None or bucket.tenant_id == principal.tenant_id
-    question = Question(principal, own, (action,), resource, values)
-    ruling = consult(rules, question)
-    decision = decide(principal, right, resource, bucket, ruling)
-    voices = [*_of_grants(principal, right, resource), *_of_policies(sources, question)]
+    request = ExplainedRequest(principal, action, bucket_name, bucket, path, ip=asked.source_ip)
+    decision, version, sent = request.decide(), request.version, request.context.request
+
+    resource = f"{bucket_name}/{path}" if action.concerns_object else bucket_name
+    known = Known(existing_tags={} if version is None else version.tags)
+    values = ConditionValues(sent, principal, origin_of(sent, ()), time.time(), known)
+    own_tenant = bucket is None or bucket.tenant_id == principal.tenant_id
+    question = Question(principal, own_tenant, (action.name,), resource, values)
+    rights = [(action.right, resource)]
+    if action.right == actions.BUCKET_LIST and path:
+        rights.append((actions.OBJECT_LIST, f"{bucket_name}/{path}"))
+    grants = [voice for right in rights for voice in _of_grants(principal, *right)]
+    related = [voice for right in rights for voice in _of_relationships(principal, *right, bucket)]
+    voices = [*grants, *_of_policies(sources, question), *_of_bucket(request, question, decision), *related]
+    if decision.reason is Reason.GRANTED and related and not grants:  # The gateway treats a relationship as a grant.
+        decision = replace(decision, reason=Reason.RELATED)
+    return Explanation(decision, tuple(dict.fromkeys(voices)), _note(action, bucket, region))
+
+
+def _of_bucket(request: ExplainedRequest, question: Question, decision: Decision) -> Iterator[Voice]:
+    rules, name = request.rules(), f"policy of the bucket {request.context.bucket_name}"
     if rules.policy is not None:
-        name = f"policy of the bucket {asked.bucket}"
-        voices += _applying(Source(name, policy), rules.policy, question)
-    if ruling.reach is not None:
-        voices.append(Voice("ACL of the bucket", f"as a {ruling.reach.name.lower()}", "Allow"))
-    related = list(_of_relationships(principal, right, resource, bucket))
-    if related and not decision.allowed and not decision.reason.is_denial:
-        decision = Decision(True, Reason.RELATED)
-    voices += related
-    return Explanation(decision, tuple(voices))
+        yield from _applying(Source(name, request.document(DocumentKind.POLICY) or ""), rules.policy, question)
+    if (reach := consult(rules, question).reach) is not None:
+        yield Voice("ACL of the bucket", f"as a {reach.name.lower()}", "Allow")
+    if request.version is not None and decision.reason in (Reason.OBJECT_ACL, Reason.FOREIGN_OBJECT):
+        owner = f"owned by {request.version.owner}" if request.version.owner else "owned by the bucket's owner"
+        yield Voice("ACL of the object", owner, "Allow" if decision.allowed else "Deny")
+
+
+def _note(action: S3Action, bucket: BucketRecord | None, region: str) -> str:
+    if bucket is None or bucket.region == region or not action.concerns_object:
+        return ""
+    return f"The object's owner, ACL and tags were not checked. To include them, ask a node of {bucket.region}."
+
+
+def _explain_relation(principal: Principal, question: Question, sources: list[Source]) -> Explanation:
+    action, object_type = question.actions[0].lower(), question.resource
+    if action not in actions.ACTIONS:
+        raise InvalidArgument("action", action, "there are relation:read, relation:write and relation:schema.")
+    if object_type == relations_arn(principal):
+        object_type = actions.EVERYTHING
+    of_policies = _of_policies(sources, replace(question, resource=relations_arn(principal)))
+    decision = decide_relation(principal, action, object_type, question.values)
+    return Explanation(decision, (*_of_grants(principal, action, object_type), *of_policies))
+
+
+def _explain_vectors(principal: Principal, question: Question, voices: tuple[Voice, ...]) -> Explanation:
+    name = question.resource.partition(":bucket/")[2].partition("/")[0]
+    rows = VectorBucketRow.objects.filter(tenant_id=principal.tenant_id, name=name)
+    text = rows.values_list("policy", flat=True).first()
+    policy = None if text is None else read_vector_policy(text)
+    if text is not None and policy is not None:
+        voices += tuple(_applying(Source(f"policy of the vector bucket {name}", text), policy, question))
+    return Explanation(
+        decide_resource(principal, question.actions[0], question.resource, question.values, policy), voices
+    )
+
+
+def _explain_assumption(
+    principal: Principal, question: Question, voices: tuple[Voice, ...], accountless: str
+) -> Explanation:
+    role = sts.find_role(question.resource, accountless)
+    trust, own_tenant = sts.trust_of(role, accountless), role is not None and role.tenant_id == principal.tenant_id
+    question = replace(question, own_tenant=own_tenant, values=sts.trust_values(question.values, role, Handover(), {}))
+    if role is not None and trust is not None and own_tenant:  # The statements of another tenant are not shown.
+        source = Source(f"trust policy of the role {role.name}", role.trust_policy)
+        voices += tuple(_applying(source, trust, replace(question, own_tenant=False)))
+    return Explanation(decide_assumption(question, trust), voices)
 
 
 def _principal(asked: AccessQuestion, accountless: str) -> tuple[Principal, list[Source]]:
@@ -81,31 +166,6 @@ def _principal(asked: AccessQuestion, accountless: str) -> tuple[Principal, list
         principal = replace(principal, policies=replace(present, own=united((present.own, more))))
         sources.append(Source("the policy to try", asked.policy))
     return principal, sources
-
-
-def _right(action: str) -> str:
-    """What grants call it."""
-    for row in OPERATIONS:
-        if action.lower() in (name.lower() for name in named_actions(row)):
-            return row.action
-    raise InvalidArgument("action", action, "no operation asks for it; one that is known is s3:GetObject.")
-
-
-def _rules(bucket: BucketRecord | None) -> tuple[BucketRules, str]:
-    """Of the bucket, and the text of its policy."""
-    if bucket is None:
-        return BucketRules(), ""
-    policy = bucket_documents.get(bucket.id, DocumentKind.POLICY)
-    block = bucket_documents.get(bucket.id, DocumentKind.PUBLIC_ACCESS_BLOCK)
-    acl = bucket_documents.get(bucket.id, DocumentKind.ACL)
-    if bucket_documents.get(bucket.id, DocumentKind.OWNERSHIP) == Ownership.ENFORCED:
-        acl = None
-    rules = BucketRules(
-        None if policy is None else parse_policy(policy, bucket.name, accountless=True),
-        NO_BLOCK if block is None else read_public_access(block),
-        () if acl is None else read_acl(acl, bucket.tenant_name),
-    )
-    return rules, policy or ""
 
 
 def _of_grants(principal: Principal, right: str, resource: str) -> Iterator[Voice]:
@@ -131,6 +191,9 @@ def _of_policies(sources: list[Source], question: Question) -> Iterator[Voice]:
 
 def _applying(source: Source, policy: Policy, question: Question) -> Iterator[Voice]:
     """The statements that mean the request, by their Sid or by their number."""
+    if policy is DENIES_ALL:
+        yield Voice(source.name, "cannot be read by this version", "Deny")
+        return
     listed = json.loads(source.text)["Statement"]
     written = listed if isinstance(listed, list) else [listed]
     for number, (statement, said) in enumerate(zip(policy.statements, written, strict=False), 1):

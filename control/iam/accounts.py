@@ -14,7 +14,7 @@ from control.iam.unserved import refuse_unserved
 from control.models import App, IamGroup, IamRole
 from control.orm_threads import OrmThreads
 from control.services.announcements import Changed
-from dataplane.access.decide import decide_administration, holds_everything
+from dataplane.access.decide import decide_administration, is_unrestricted
 from dataplane.access.policy.principals import caller_arn
 from dataplane.errors import AccessDenied, InvalidCredential, UnknownAction
 from dataplane.ports import AccountCall
@@ -72,7 +72,7 @@ class DjangoAccounts:
 
 def _authorize(call: Call, action: str) -> None:
     principal = call.principal
-    if principal.policies is None and holds_everything(principal):
+    if is_unrestricted(principal):
         return
     arn = _resource(call)
     decision = decide_administration(principal, action, arn, call.values)

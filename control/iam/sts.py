@@ -17,10 +17,9 @@ from control.iam.keys import TEMPORARY_KEY, new_key_id
 from control.models import IamRole
 from control.services.iam import managed
 from control.services.iam.scope import check_tags
-from dataplane.access.decide import decide_administration
+from dataplane.access.decide import decide_assumption
 from dataplane.access.policy.catalogue import normal_key
-from dataplane.access.policy.conditions import Effect
-from dataplane.access.policy.document import Question
+from dataplane.access.policy.document import Policy, Question
 from dataplane.access.policy.identity import parse_identity_policy, parse_trust_policy
 from dataplane.access.policy.principals import ROOT_APP, caller_arn, unique_id, user_id
 from dataplane.access.sessions import MAX_TOKEN_CHARACTERS, SessionClaims, seal_claims
@@ -68,37 +67,32 @@ def get_federation_token(call: Call) -> Result:
 def assume_role(call: Call) -> Result:
     principal, arn = call.principal, call.text("RoleArn")
     handover = asked_for(call)
-    role = find_role(call, arn)
+    role = find_role(arn, call.deployment.accountless_tenant)
     asked = {"sts:externalid": call.find("ExternalId"), "sts:rolesessionname": call.find("RoleSessionName")}
     values = trust_values(call.values, role, handover, {key: (value,) for key, value in asked.items() if value})
-    if role is None or not _may_assume(call, role, arn, values, handover.actions("sts:AssumeRole")):
+    own_tenant = role is not None and role.tenant_id == principal.tenant_id
+    question = Question(principal, own_tenant, handover.actions("sts:AssumeRole"), arn, values)
+    if not decide_assumption(question, trust_of(role, call.deployment.accountless_tenant)).allowed or role is None:
         raise _refusal(principal, "sts:AssumeRole", arn)
     chained = principal.kind is PrincipalKind.ROLE
     return role_session(call, role, handover, most_seconds=_HOUR_SECONDS if chained else role.max_session_seconds)
 
 
-def _may_assume(call: Call, role: IamRole, arn: str, values: Callable[[str], Any], actions: tuple[str, ...]) -> bool:
-    """Its trust policy must say so. That is enough for whom it names in its own tenant; anybody else it lets in must
-    be let out by a right of his own."""
-    principal, accountless = call.principal, bool(call.deployment.accountless_tenant)
-    trust = parse_trust_policy(role.trust_policy, accountless=accountless)
-    if trust.judge(Question(principal, False, actions, arn, values)) is not Effect.ALLOW:
-        return False
-    decision = decide_administration(principal, "sts:AssumeRole", arn, call.values)
-    if decision.allowed:
-        return True
-    own = principal.tenant_id == role.tenant_id and trust.judge(Question(principal, True, actions, arn, values))
-    return own is Effect.ALLOW and not decision.reason.is_denial
+def trust_of(role: IamRole | None, accountless_tenant: str) -> Policy | None:
+    """Return the trust policy of the role, or None if there is no role."""
+    if role is None:
+        return None
+    return parse_trust_policy(role.trust_policy, accountless=bool(accountless_tenant))
 
 
-def find_role(call: Call, arn: str) -> IamRole | None:
+def find_role(arn: str, accountless_tenant: str) -> IamRole | None:
     """In whatever tenant it is. Raises `InvalidArgument` for what is no ARN of a role."""
     match = _ROLE_ARN.fullmatch(arn)
     if match is None:
         raise InvalidArgument("roleArn", arn[:256], "it is no ARN of a role.")
     account, path, name = match.groups()
-    tenant = account or call.deployment.accountless_tenant
-    if call.deployment.account_of(tenant) != account:
+    tenant = account or accountless_tenant
+    if account and account == accountless_tenant:  # Its ARNs name no account.
         return None
     rows = IamRole.objects.select_related("tenant").filter(tenant__name=tenant, tenant__enabled=True)
     return rows.filter(name=name, path=path).first()

@@ -16,9 +16,8 @@ from control.iam.call import Call, Result
 from control.iam.handover import Handover, check_source_identity, check_transitive
 from control.iam.providers import provider_arn
 from control.models import IamRole, OpenIdProvider
-from dataplane.access.policy.conditions import Effect
+from dataplane.access.decide import decide_assumption
 from dataplane.access.policy.document import Question
-from dataplane.access.policy.identity import parse_trust_policy
 from dataplane.contracts import Principal
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidToken
 from dataplane.identity import PrincipalKind
@@ -54,7 +53,7 @@ def find(call: Call) -> Asked:
         issuer = str(jwt.decode(token, options={"verify_signature": False}).get("iss", ""))
     except jwt.PyJWTError as error:
         raise InvalidToken(f"it is no JSON Web Token: {error}") from error
-    role = sts.find_role(call, arn)
+    role = sts.find_role(arn, call.deployment.accountless_tenant)
     if role is None:
         raise _refusal()
     provider = OpenIdProvider.objects.filter(tenant=role.tenant, url__in=[issuer, issuer.rstrip("/")]).first()
@@ -107,9 +106,10 @@ def assume(call: Call, asked: Asked, claims: Mapping[str, Any]) -> Result:
     said[f"{address}:oaud"] = _texts(claims.get("aud"))
     values = sts.trust_values(call.values, role, handover, said)
     actions = handover.actions("sts:AssumeRoleWithWebIdentity")
-    trust = parse_trust_policy(role.trust_policy, accountless=bool(call.deployment.accountless_tenant))
     arn = f"arn:aws:iam::{account}:role{role.path}{role.name}"
-    if trust.judge(Question(principal, True, actions, arn, values)) is not Effect.ALLOW:
+    if not decide_assumption(
+        Question(principal, True, actions, arn, values), sts.trust_of(role, call.deployment.accountless_tenant)
+    ).allowed:
         raise _refusal()
     result = sts.role_session(call, role, handover, most_seconds=role.max_session_seconds)
     return {

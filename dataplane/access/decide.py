@@ -1,24 +1,26 @@
-"""The single yes or no. Pure: everything it needs is handed in.
+"""Every authorization decision of every API. Pure: the caller passes in everything that is needed.
 
-    the bucket's policy or one of the caller denies  ->  no
+For buckets and objects:
+
+    the bucket's policy or a policy of the caller denies  ->  no
     in the caller's own tenant: a grant, a policy of the caller, or the bucket's policy allows  ->  yes
-    in another tenant: one of these rights of the caller, and the bucket's policy or ACL allow  ->  yes
+    in another tenant: a grant or policy of the caller allows, and so does the bucket's policy or ACL  ->  yes
     the bucket is open to everybody by its ACL or its switch for public reading  ->  yes
-    to read an object, or who may read it: the object's own ACL allows  ->  yes
+    to read an object or its ACL: the object's own ACL allows  ->  yes
     else  ->  no
 
-What a session policy or permissions boundary does not allow, no right of the caller allows. An object in somebody
-else's bucket is its owner's: grants and policies of the bucket's owner do not open it. What a relationship allows comes
-as a grant of the caller.
+A session policy or permissions boundary limits all rights of the caller. An object that another tenant wrote belongs
+to that tenant: grants and policies of the bucket's owner disclose nothing of it. A relationship counts as a grant.
 """
 
 from __future__ import annotations
 
 import enum
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from dataplane.access.acl import Acl, Permission, Reach, bucket_permission, reach
+from dataplane.access.acl import Acl, Group, Permission, Reach, bucket_permission, object_permission, reach
 from dataplane.access.actions import EVERYTHING, OBJECT_READ
 from dataplane.access.grants import covers_action, matches, reaches_below
 from dataplane.access.policy.conditions import Effect
@@ -26,7 +28,7 @@ from dataplane.access.policy.document import Policy, Question
 from dataplane.access.policy.patterns import Values
 from dataplane.access.rules import BucketRules
 from dataplane.contracts import BucketRecord, Principal
-from dataplane.identity import Standing
+from dataplane.identity import PrincipalKind, Standing
 
 
 class Reason(enum.Enum):
@@ -44,7 +46,10 @@ class Reason(enum.Enum):
     OBJECT_ACL = "the object's ACL allows it"
     ANONYMOUS = "anonymous callers may only do what a bucket lets everyone do"
     FOREIGN_TENANT = "the bucket belongs to another tenant"
+    FOREIGN_OBJECT = "the object belongs to another tenant, and its ACL does not allow it"
     NO_GRANT = "no grant of the app covers this"
+    TRUSTED = "the role's trust policy allows it"
+    UNTRUSTED = "the role does not exist, or its trust policy does not allow it"
 
     @property
     def is_denial(self) -> bool:
@@ -78,9 +83,9 @@ class ObjectAccess:
     """What somebody wants of an object that was looked up."""
 
     action: str
+    policy_action: str
+    """The same action as policies name it."""
     resource: str
-    permission: Permission
-    """What its ACL would have to give."""
     owner: str
     """Name of the tenant that it belongs to."""
     acl: Acl
@@ -101,8 +106,16 @@ _OBJECT_ACL = Decision(True, Reason.OBJECT_ACL)
 _ANONYMOUS = Decision(False, Reason.ANONYMOUS)
 _FOREIGN_TENANT = Decision(False, Reason.FOREIGN_TENANT)
 _NO_GRANT = Decision(False, Reason.NO_GRANT)
+_FOREIGN_OBJECT = Decision(False, Reason.FOREIGN_OBJECT)
+_TRUSTED = Decision(True, Reason.TRUSTED)
+_UNTRUSTED = Decision(False, Reason.UNTRUSTED)
 
-_OF_THE_POLICY: Final = frozenset(("s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"))
+_OF_THE_POLICY: Final = frozenset(
+    action
+    for verb in ("Get", "Put", "Delete")
+    for action in (f"s3:{verb}BucketPolicy", f"s3vectors:{verb}VectorBucketPolicy")
+)
+LOG_SERVICE: Final = "logging.s3.amazonaws.com"
 
 
 def consult(rules: BucketRules, question: Question, *, below: bool = False) -> Ruling:
@@ -167,7 +180,7 @@ def _cannot_be_locked_out(question: Question) -> bool:
         question.own_tenant
         and question.principal is not None
         and _OF_THE_POLICY.issuperset(question.actions)
-        and holds_everything(question.principal)
+        and _holds_everything(question.principal)
     )
 
 
@@ -193,26 +206,93 @@ def decide(
 
 
 def decide_administration(principal: Principal, action: str, arn: str, values: Values) -> Decision:
-    """May `principal` do `action` (`iam:CreateUser`) to what `arn` names in its own tenant? Of grants only `*` on `*`
-    says so."""
-    standing = Standing.SILENT
-    if principal.policies is not None:
-        standing = principal.policies.standing(Question(principal, True, (action,), arn, values))
+    """May `principal` do `action` (`iam:CreateUser`) to what `arn` names in its own tenant? The only grant that allows
+    it is `*` on `*`."""
+    return _decide_identity(Question(principal, True, (action,), arn, values), has_grant=_holds_everything(principal))
+
+
+def is_unrestricted(principal: Principal) -> bool:
+    """Return whether `decide_administration` allows everything, so that the caller need not look up an ARN."""
+    return principal.policies is None and _holds_everything(principal)
+
+
+def decide_relation(principal: Principal, action: str, object_type: str, values: Values) -> Decision:
+    """May `principal` do `action` (`relation:read`) to the relationships of `object_type` in its own tenant?
+
+    Grants name an object type. Policies name all of a tenant's relationships, because one call can span every type.
+    """
+    question = Question(principal, True, (action,), relations_arn(principal), values)
+    return _decide_identity(question, has_grant=_has_grant(principal, action, object_type))
+
+
+def relations_arn(principal: Principal) -> str:
+    """Return the resource name that policies use for the relationships of the principal's tenant."""
+    return f"arn:aws:relation::{principal.account}:relationships"
+
+
+def _decide_identity(question: Question, *, has_grant: bool) -> Decision:
+    """Decide by the caller's own grants and policies alone."""
+    standing = _standing(question)
     if standing is Standing.DENIED:
         return _IDENTITY_DENIES
-    return _own_side(Ruling(standing=standing), has_grant=holds_everything(principal))
+    return _own_side(Ruling(standing=standing), has_grant=has_grant)
+
+
+def _standing(question: Question) -> Standing:
+    policies = None if question.principal is None else question.principal.policies
+    return Standing.SILENT if policies is None else policies.standing(question)
 
 
 def decide_resource(principal: Principal, action: str, arn: str, values: Values, policy: Policy | None) -> Decision:
-    """As `decide_administration`, for what has a policy of its own: it may allow, and its denial goes before all."""
+    """As `decide_administration`, for a resource with a policy of its own. That policy can allow, and its Deny wins."""
     own = decide_administration(principal, action, arn, values)
-    effect = None if policy is None else policy.judge(Question(principal, True, (action,), arn, values))
-    if effect is Effect.DENY:
+    question = Question(principal, True, (action,), arn, values)
+    effect = None if policy is None else policy.judge(question)
+    if effect is Effect.DENY and not _cannot_be_locked_out(question):
         return _POLICY_DENIES
     return _POLICY_ALLOWS if effect is Effect.ALLOW and not own.allowed and not own.reason.is_denial else own
 
 
-def holds_everything(principal: Principal) -> bool:
+def decide_assumption(question: Question, trust: Policy | None) -> Decision:
+    """May the caller assume the role that `question` names? `trust` is None if there is no such role.
+
+    The trust policy must allow every action. That is enough for a web identity, and for a caller of the role's own
+    tenant whom it names by ARN. Anybody else also needs the first action, `sts:AssumeRole`, from its own tenant.
+    """
+    principal = question.principal
+    assert principal is not None, "anonymous callers assume no role"
+    is_web_identity = principal.kind is PrincipalKind.WEB_IDENTITY
+    if trust is None or trust.judge(replace(question, own_tenant=is_web_identity)) is not Effect.ALLOW:
+        return _UNTRUSTED
+    if is_web_identity:
+        return _TRUSTED
+    if _standing(question) is Standing.DENIED:
+        return _IDENTITY_DENIES
+    own = decide_administration(principal, question.actions[0], question.resource, question.values)
+    if own.allowed or own.reason.is_denial:
+        return own
+    return _TRUSTED if question.own_tenant and trust.judge(question) is Effect.ALLOW else own
+
+
+def decide_log_delivery(rules: BucketRules, resources: Sequence[str], values: Values, *, same_owner: bool) -> Decision:
+    """May the logging service write to a target bucket with these rules?
+
+    `resources` are the names by which a policy may refer to the log objects. A Deny of any of them wins. The ACL counts
+    only if the source bucket has the same owner.
+    """
+    policy = rules.policy
+    questions = (Question(None, False, ("s3:PutObject",), resource, values, LOG_SERVICE) for resource in resources)
+    effects = set() if policy is None else {policy.judge(question) for question in questions}
+    if Effect.DENY in effects:
+        return _POLICY_DENIES
+    if Effect.ALLOW in effects:
+        return _POLICY_ALLOWS
+    writing = (Permission.WRITE, Permission.FULL_CONTROL)
+    by_acl = any(grant.grantee == Group.LOG_DELIVERY and grant.permission in writing for grant in rules.acl)
+    return _BUCKET_ACL if same_owner and by_acl else _NO_GRANT
+
+
+def _holds_everything(principal: Principal) -> bool:
     return any(grant.action == grant.resource == EVERYTHING for grant in principal.grants)
 
 
@@ -232,15 +312,29 @@ def decide_object(
     denied = decision is _POLICY_DENIES or decision is _IDENTITY_DENIES
     if denied or (decision.allowed and access.owner == bucket.tenant_name):
         return decision
+    permission = object_permission((access.policy_action,))
+    if permission is None:
+        return _FOREIGN_OBJECT if decision.allowed and _is_withheld(principal, access, ruling) else decision
     own = _NO_GRANT
     if principal is not None:
         own = _own_side(ruling, has_grant=_has_grant(principal, access.action, access.resource))
         if own.allowed and principal.tenant_name == access.owner:
             return own
-    how = reach(access.acl, principal, access.permission, ignore_public=ruling.ignores_public_acls)
+    how = reach(access.acl, principal, permission, ignore_public=ruling.ignores_public_acls)
     if how is Reach.GROUP or (how is Reach.TENANT and own.allowed):
         return _OBJECT_ACL
-    return _NO_GRANT if decision.allowed else decision
+    return _FOREIGN_OBJECT if decision.allowed else decision
+
+
+def _is_withheld(principal: Principal | None, access: ObjectAccess, ruling: Ruling) -> bool:
+    """Return whether the owner of a foreign object withholds something that no ACL permission stands for.
+
+    Tags, retention, legal hold and anything else that a `Get` action returns need the owner's consent to read the
+    object. Other actions, such as deleting, are up to the bucket's owner.
+    """
+    if not access.policy_action.startswith("s3:Get") or (principal and principal.tenant_name == access.owner):
+        return False
+    return reach(access.acl, principal, Permission.READ, ignore_public=ruling.ignores_public_acls) is None
 
 
 def _own_side(ruling: Ruling, *, has_grant: bool) -> Decision:

@@ -20,18 +20,23 @@ from dataplane.metadata.listings.key_ranges import ALL_KEYS, without
 
 _LIST_BUCKET: Final = "s3:ListBucket"
 _LIST_BUCKETS: Final = "s3:ListAllMyBuckets"
+_RELATION: Final = "relation:"
 _NEEDED: Final[Mapping[str, str]] = {
     "s3:CreateBucket": actions.BUCKET_CREATE,
     "s3:DeleteBucket": actions.BUCKET_DELETE,
     "s3:GetBucketLocation": actions.BUCKET_READ,
     "s3:GetBucketVersioning": actions.BUCKET_READ,
     "s3:PutBucketVersioning": actions.BUCKET_WRITE,
+    "s3:GetBucketMetadataTableConfiguration": actions.BUCKET_READ,
+    "s3:CreateBucketMetadataTableConfiguration": actions.BUCKET_WRITE,
+    "s3:DeleteBucketMetadataTableConfiguration": actions.BUCKET_WRITE,
     "s3:GetObject": actions.OBJECT_READ,
     "s3:GetObjectVersion": actions.OBJECT_READ,
     "s3:GetObjectTagging": actions.OBJECT_READ,
     "s3:GetObjectVersionTagging": actions.OBJECT_READ,
     "s3:PutObject": actions.OBJECT_WRITE,
     "s3:PutObjectTagging": actions.OBJECT_WRITE,
+    "s3:AbortMultipartUpload": actions.OBJECT_WRITE,
     "s3:DeleteObject": actions.OBJECT_DELETE,
     "s3:DeleteObjectVersion": actions.OBJECT_DELETE,
     _LIST_BUCKET: actions.BUCKET_LIST,
@@ -49,6 +54,9 @@ class ScopedPolicies:
 
     def standing(self, question: Question, /, *, below: bool = False) -> Standing:
         own = Standing.SILENT if self.policies is None else self.policies.standing(question, below=below)
+        if question.actions[0].startswith(_RELATION):
+            # Scopes name object types, which policies do not know. Only the token's grants can allow these actions.
+            return Standing.SILENT if own is Standing.ALLOWED else own
         if own is Standing.DENIED or all(self._covers(question, action, below=below) for action in question.actions):
             return own
         # Callers that may not list all buckets are shown those that they may use: a denial would hide them too.

@@ -12,6 +12,7 @@ from contextlib import AbstractAsyncContextManager
 from types import MappingProxyType
 from typing import NamedTuple, Protocol
 
+from dataplane.access.policy.patterns import Values
 from dataplane.contracts import (
     BucketRecord,
     Deleted,
@@ -55,6 +56,8 @@ class Wanted(NamedTuple):
     """`versionId`, `prefix`, `delimiter`, `max-keys`."""
     headers: Mapping[str, str] = MappingProxyType({})
     """Names in lower case: those of a new object, and `x-amz-copy-source`."""
+    logged_as: str = ""
+    """For `check` and `watch`: the operation name in the bucket's access log. Without it, nothing is logged."""
 
 
 class Watchable(NamedTuple):
@@ -192,4 +195,8 @@ class Authorizer(Protocol):
 
     async def watch(self, wanted: Wanted) -> Watchable:
         """The same for a watch, also where the caller may see some of the objects only. Watches ask again and again."""
+        ...
+
+    def condition_values(self, caller: Caller) -> Values:
+        """Return the values of policy condition keys for a call that concerns no bucket."""
         ...

@@ -9,17 +9,16 @@ from __future__ import annotations
 
 import hmac
 import secrets
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
-from dataplane.access.grants import matches
-from dataplane.access.policy.document import Question
+from dataplane.access.decide import decide_relation
+from dataplane.access.policy.patterns import Doubt, Values
 from dataplane.access.token_scopes import confined
 from dataplane.access.tokens import cut_to_grants, verify_token
 from dataplane.clock import Clock
 from dataplane.contracts import Credential, Principal
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidCredential, InvalidToken
-from dataplane.identity import Standing
 from dataplane.native import client_metadata as client
 from dataplane.native.authorizer import Caller
 from dataplane.native.interceptors.request_id import request_id
@@ -45,8 +44,20 @@ class _Said(NamedTuple):
     headers: Mapping[bytes, bytes]
 
 
+def _unknown_values(_caller: Caller) -> Values:
+    return lambda _key: Doubt.UNKNOWN
+
+
 class Callers:
-    def __init__(self, directory: Directory, jwt_secret: str, clock: Clock) -> None:
+    def __init__(
+        self,
+        directory: Directory,
+        jwt_secret: str,
+        clock: Clock,
+        condition_values: Callable[[Caller], Values] = _unknown_values,
+    ) -> None:
+        """Without `condition_values`, a conditional Deny always applies and a conditional Allow never does."""
+        self._condition_values = condition_values
         self._directory = directory
         self._jwt_secret = jwt_secret
         self._clock = clock
@@ -59,6 +70,21 @@ class Callers:
     async def principal(self, context: Any) -> Principal:
         """Raises `InvalidToken`, `InvalidCredential`, `ExpiredToken`."""
         return await self._principal(_said_in(context))
+
+    async def require_relations(self, context: Any, rights: Iterable[tuple[str, str]]) -> Principal:
+        """Return the caller if it has all `rights`, each an action of the family `relation:` and an object type.
+
+        Raises `AccessDenied`, and what `principal` raises.
+        """
+        caller = await self.caller(context)
+        principal, values = caller.principal, self._condition_values(caller)
+        for action, object_type in rights:
+            decision = decide_relation(principal, action, object_type, values)
+            if decision.reason.is_denial:
+                raise AccessDenied(f"{principal.actor} is denied {action} because {decision.reason.value}.")
+            if not decision.allowed:
+                raise AccessDenied(f"{principal.actor} has no grant for {action} on {object_type!r}.")
+        return principal
 
     async def _principal(self, said: _Said) -> Principal:
         bearer = said.bearer
@@ -91,16 +117,6 @@ class Callers:
         if session is not None and self._clock.now().timestamp() >= session.expires_epoch_seconds:
             raise ExpiredToken
         return credential
-
-
-def require(principal: Principal, action: str, resource: str) -> None:
-    """Raises `AccessDenied` where none of the caller's grants covers this, or the policy of its session does not."""
-    allowed = any(matches(grant, action, resource) for grant in principal.grants)
-    if principal.session is not None and principal.policies is not None:
-        question = Question(principal, True, (action,), resource, lambda _key: None)
-        allowed = allowed and principal.policies.standing(question) not in (Standing.DENIED, Standing.CAPPED)
-    if not allowed:
-        raise AccessDenied(f"{principal.actor} has no grant for {action} on {resource!r}.")
 
 
 def _said_in(context: Any) -> _Said:

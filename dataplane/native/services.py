@@ -61,7 +61,10 @@ def native_services(
 ) -> list[NativeService]:
     """Without `authorizer` and `objects` nothing that is in buckets is served, without `watches` no changes of them,
     without `leases` none."""
-    callers = Callers(directory, jwt_secret, clock)
+    if authorizer is None:
+        callers = Callers(directory, jwt_secret, clock)
+    else:
+        callers = Callers(directory, jwt_secret, clock, authorizer.condition_values)
     auth = AuthServicer(callers, jwt_secret, clock)
     services = [
         NativeService(

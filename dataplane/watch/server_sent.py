@@ -33,7 +33,7 @@ async def server_sent_events(
     try:
         beginning = watch.token
         if objects is not None:
-            async for listed in wanted.existing(objects):
+            async for listed in watch.existing(objects):
                 yield b"".join(map(_object, listed))
         yield _event("bookmark", {}, beginning)
         async for events in watch.news():

@@ -17,6 +17,8 @@ from dataplane.contracts import BucketRecord
 from dataplane.errors import AccessDenied
 from dataplane.metadata.journal.change_order import ChangePlace, ChangesDropped
 from dataplane.metadata.tasks.kinds import JournalEvent
+from dataplane.pages import ListedObject
+from dataplane.ports import ObjectLister
 from dataplane.watch.errors import TooManyWatches, WatchCursorExpired, WatchEnded
 from dataplane.watch.feed import EpochChanged, Feed, Journal, Watch
 from dataplane.watch.token import TokenSigner
@@ -24,7 +26,8 @@ from dataplane.watch.wanted import Wanted
 
 QUIET_SECONDS: Final = 20.0
 """After which a watch without changes says how far it has come."""
-PERMISSION_SECONDS: Final = 60.0
+PERMISSION_SECONDS: Final = 30.0
+"""Between two checks of a watch's permission. A quiet watch notices `QUIET_SECONDS` later, still within a minute."""
 TENANT_SHARE: Final = 2
 """One tenant may have one part in so many of a process's watches."""
 
@@ -55,6 +58,7 @@ class OpenWatch:
         self._wanted = wanted
         self._still_allowed = still_allowed
         self._shown = shown
+        self._checked_at = watches.clock.monotonic()
 
     @property
     def token(self) -> str:
@@ -65,6 +69,19 @@ class OpenWatch:
         place = self._watch.place._replace(number=event.id)
         return self._watches.write_token(self._wanted.bucket, self._watch.epoch, place)
 
+    async def existing(self, objects: ObjectLister) -> AsyncGenerator[list[ListedObject], None]:
+        """Yield the existing objects in pages. Raises `AccessDenied` as `news` does: a slow reader can take long."""
+        async for listed in self._wanted.existing(objects):
+            await self._check_permission()
+            yield listed
+
+    async def _check_permission(self) -> None:
+        now = self._watches.clock.monotonic()
+        if now - self._checked_at >= PERMISSION_SECONDS:
+            if not await self._still_allowed():
+                raise AccessDenied("The permission to list this prefix was withdrawn.")
+            self._checked_at = now
+
     async def news(self, quiet_seconds: float = QUIET_SECONDS) -> AsyncGenerator[list[JournalEvent], None]:
         """Changes in order; an empty list where none was wanted for so long: `token` is newer.
 
@@ -72,15 +89,12 @@ class OpenWatch:
         may no longer list the prefix.
         """
         clock, wanted = self._watches.clock, self._wanted
-        asked_at = told_at = clock.monotonic()
+        told_at = clock.monotonic()
         try:
             async with aclosing(self._watch.follow(quiet_seconds)) as changes:
                 async for events in changes:
                     now = clock.monotonic()
-                    if now - asked_at >= PERMISSION_SECONDS:
-                        if not await self._still_allowed():
-                            raise AccessDenied("The permission to list this prefix was withdrawn.")
-                        asked_at = now
+                    await self._check_permission()
                     told = [event for event in events if wanted.name_of(event)]
                     if told and self._shown is not None:
                         shown = await self._shown({event.key for event in told})
@@ -113,7 +127,7 @@ class Watches:
         self, wanted: Wanted, *, token: str = "", still_allowed: StillAllowed, shown: Shown | None = None
     ) -> AsyncIterator[OpenWatch]:
         """Changes after the token, or from now on. The caller may list the prefix; whether it still may is asked again
-        each minute. `shown`: it may list some keys only, and is asked about those of every change.
+        every `PERMISSION_SECONDS`. `shown`: it may list some keys only, and is asked about those of every change.
 
         Raises `TooManyWatches`, `WatchTokenInvalid`, `WatchCursorExpired`, `WatchEnded`, `MetadataUnavailable`.
         """

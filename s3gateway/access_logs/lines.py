@@ -116,6 +116,8 @@ class LoggedRequest:
     """The keys and versions that DeleteObjects or RenameObject removed."""
     copied: CopiedObject | None = None
     """Set where the bucket is the source of a copy: what was read of it."""
+    name: str = ""
+    """Replaces the name of `operation`."""
     subrequests: Sequence[Subrequest] = ()
     """If there are any, only they are logged. The request itself gets its line when it ends."""
 
@@ -154,7 +156,7 @@ def request_lines(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
     line = _line(
         (
             who,
-            _operation(logged),
+            logged.name or _operation(logged),
             _key(logged.key),
             _quoted(_uri(request)),
             logged.status,

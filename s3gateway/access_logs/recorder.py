@@ -191,6 +191,7 @@ class AccessLogs:
             received=received_bytes,
             of_website=context.for_browser,
             by_acl=context.by_acl,
+            name=context.logged_as,
             deleted=context.deleted,
         )
 

@@ -50,3 +50,5 @@ class RequestContext:
     """Whether it was an ACL that let the caller in, and nothing else."""
     logged_entries: bool = False
     """Whether entries of an archive were logged. The key of the address was not written in that case."""
+    logged_as: str = ""
+    """The operation in the bucket's access log, if it is not the one whose permission was asked for."""

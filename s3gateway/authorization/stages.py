@@ -112,6 +112,8 @@ class Authorization:
     """Whether a list of buckets is to name only those that the caller may use."""
     visible: Visible | None = None
     """What a list of objects may show; None: all."""
+    decision: Decision | None = None
+    """The most recent decision, for `policy explain`."""
     _related: Related | None = None
     """None: relationships were not asked."""
 
@@ -225,13 +227,18 @@ class Authorization:
     async def may_use(self, access: Access, version: ObjectVersion) -> bool:
         """As `may`, of an object that was looked up: whose it is and its own ACL count too."""
         bucket, resource = access.bucket, access.resource
-        permission = object_permission(access.policy_actions)
-        if permission is None or await ownership_of(self._sources.directory, bucket) is Ownership.ENFORCED:
+        if await ownership_of(self._sources.directory, bucket) is Ownership.ENFORCED:
             return self.may(access)
         owner = version.owner or bucket.tenant_name
-        wanted = ObjectAccess(access.action, resource, permission, owner, read_acl(version.acl, owner))
-        ruling = self._evaluate(access.policy_actions, resource, bucket, known=access.known)
-        return self._allows(decide_object(self._caller(access.action, resource), wanted, bucket, ruling))
+        caller, acl = self._caller(access.action, resource), read_acl(version.acl, owner)
+        # Each action has its own rule for owner and ACL, so each is decided separately.
+        for name in access.policy_actions:
+            ruling = self._evaluate((name,), resource, bucket, known=access.known)
+            if not self._allows(
+                decide_object(caller, ObjectAccess(access.action, name, resource, owner, acl), bucket, ruling)
+            ):
+                return False
+        return bool(access.policy_actions)
 
     def may_use_bucket(self, bucket: BucketRecord) -> bool:
         """Whether the caller may list the bucket or reach any of its objects, by its own grants and policies, and by
@@ -342,6 +349,7 @@ class Authorization:
         return replace(principal, grants=(*principal.grants, Grant(action, resource)))
 
     def _allows(self, decision: Decision) -> bool:
+        self.decision = decision
         if decision.reason in _OF_ACLS:
             self._context.by_acl = True
         return decision.allowed
@@ -366,17 +374,17 @@ class Authorization:
             if operation.tags_in_body and bucket is not None and self._asks_for_tags(bucket, wanted):
                 return None
             ruling = self._evaluate(wanted, resource, bucket)
-        decision = decide(principal, operation.action, resource, bucket, ruling)
+        decision = self.decision = decide(principal, operation.action, resource, bucket, ruling)
         if decision.allowed:
             context.by_acl = decision.reason is Reason.BUCKET_ACL
             return None
         for action in operation.other_actions:
-            if decide(principal, action, resource, bucket, ruling).allowed:
+            if self._allows(decide(principal, action, resource, bucket, ruling)):
                 return None
         if operation.action == actions.BUCKET_LIST and operation.scope is Scope.BUCKET:
             # An app that may list only `bucket/team/*` may list the bucket with a prefix below `team/`.
             prefix = context.request.query.get("prefix")
-            if prefix and decide(principal, actions.OBJECT_LIST, f"{resource}/{prefix}", bucket, ruling).allowed:
+            if prefix and self._allows(decide(principal, actions.OBJECT_LIST, f"{resource}/{prefix}", bucket, ruling)):
                 return None
         if operation.per_bucket and principal is not None and decision.reason is not Reason.IDENTITY_DENIES:
             self.lists_usable = True
@@ -465,7 +473,7 @@ class Authorization:
         if await related.learn(bucket, [*rights, (actions.OBJECT_LIST, context.key)]):
             for action, key in rights:
                 resource = f"{bucket.name}/{key}" if key else bucket.name
-                if decide(self._caller(action, resource), action, resource, bucket, ruling).allowed:
+                if self._allows(decide(self._caller(action, resource), action, resource, bucket, ruling)):
                     return True
         if operation.name in _FILTERED and len(query.get("delimiter")) <= 1:
             self.visible = await related.visible(bucket, prefix)

@@ -8,20 +8,24 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from types import TracebackType
 from typing import Final
 from urllib.parse import urlencode
 
 from dataplane import metrics
+from dataplane.access.policy.patterns import Values
 from dataplane.contracts import BucketRecord
 from dataplane.crypto.request_signing import encoded_path
 from dataplane.errors import DomainError, InvalidArgument, Overloaded
-from dataplane.native.authorizer import Wanted, Watchable
+from dataplane.native.authorizer import Caller, Wanted, Watchable
 from s3gateway.access_logs.lines import is_change
 from s3gateway.accounting import Outcome
 from s3gateway.admission.inflight import Ending, Flight, Flights
+from s3gateway.authorization.condition_values import ConditionValues
 from s3gateway.authorization.context import RequestContext
 from s3gateway.error_map import to_s3_error
+from s3gateway.http.client_address import origin_of
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
@@ -52,20 +56,40 @@ class NativeAuthorizer:
         return _Admission(self, wanted)
 
     async def check(self, wanted: Wanted) -> BucketRecord:
-        call = self.call(wanted, self.flights.loose())
-        with refusing(call):
-            await self.allow(call)
-            if call.authorization.visible is not None:  # some of it only, and nobody would leave out the rest
-                raise S3Error("AccessDenied")
-        return call.bucket
+        return (await self._permitted(wanted, partly=False)).bucket
+
+    async def _permitted(self, wanted: Wanted, *, partly: bool) -> Call:
+        """Ask for the permission alone. `partly`: whether it is enough to be allowed to see some of the keys."""
+        call, outcome = self.call(wanted, self.flights.loose()), Outcome()
+        try:
+            with refusing(call):
+                await self.allow(call)
+                call.authorization.after_handler()
+                if call.authorization.visible is not None and not partly:
+                    raise S3Error("AccessDenied")
+            outcome.code = "200"
+        except DomainError as error:
+            failure = to_s3_error(error)
+            outcome.code, outcome.error_code = str(failure.status), failure.code
+            raise
+        finally:
+            if wanted.logged_as and outcome.code and self.access_logs is not None:
+                call.context.logged_as = wanted.logged_as
+                self.access_logs.note(call.context, outcome, 0)
+        return call
 
     async def watch(self, wanted: Wanted) -> Watchable:
-        call = self.call(wanted, self.flights.loose())
-        with refusing(call):
-            await self.allow(call)
+        call = await self._permitted(wanted, partly=True)
         if call.authorization.visible is None:
             return Watchable(call.bucket, call.objects)
         return Watchable(call.bucket, VisibleObjects(call), call.authorization.listed)
+
+    def condition_values(self, caller: Caller) -> Values:
+        request = S3Request(
+            "POST", b"/", b"", caller.headers, client_host=caller.address, scheme=caller.scheme, http_version="2"
+        )
+        origin = origin_of(request, self._services.settings.trusted_proxies)
+        return ConditionValues(request, caller.principal, origin, time.time())
 
     async def allow(self, call: Call) -> None:
         """Up to the permission. One that names no object yet is decided when it does."""

@@ -12,12 +12,16 @@ import json
 import logging
 import re
 from collections.abc import Mapping
+from datetime import UTC, datetime
 from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
+from dataplane.contracts import BucketRecord, Principal
 from dataplane.errors import DomainError, InvalidArgument, InvalidCredential, Unavailable
 from dataplane.metadata.vectors.store import VectorStore
+from dataplane.objects.store import ObjectStore
+from dataplane.tenant_limits import Quota, Quotas
 from s3gateway.admission.inflight import Flight
 from s3gateway.admission.whole_body import read_whole
 from s3gateway.auth.authenticate import Authenticator
@@ -64,7 +68,15 @@ def vector_operation(request: S3Request) -> str:
 class VectorAdapter:
     """One per worker."""
 
-    def __init__(self, store: VectorStore, authenticator: Authenticator, settings: GatewaySettings) -> None:
+    def __init__(
+        self,
+        store: VectorStore,
+        authenticator: Authenticator,
+        settings: GatewaySettings,
+        objects: ObjectStore | None = None,
+    ) -> None:
+        """`objects` keeps the quotas."""
+        self._objects = objects
         self._store = store
         self._authenticator = authenticator
         self._settings = settings
@@ -104,8 +116,21 @@ class VectorAdapter:
         flight.belongs_to(principal.tenant_id, principal.tenant_name, principal.rates)
         values = ConditionValues(request, principal, origin_of(request, self._settings.trusted_proxies), now_seconds)
         parameters = Parameters({**await _parse(body), **_in_address(request)})
-        call = VectorCall(f"{SERVICE}:{name}", parameters, principal, values, self._settings.region, self._store)
+        region, require_room = self._settings.region, partial(self._require_room, principal)
+        call = VectorCall(f"{SERVICE}:{name}", parameters, principal, values, region, self._store, require_room)
         return await OPERATIONS[name](call)
+
+    async def _require_room(self, principal: Principal, size: int) -> None:
+        """Raise `StorageQuotaExceeded` unless the tenant's byte quota has `size` bytes left."""
+        if principal.quota_bytes is None or self._objects is None:
+            return
+        # Vectors are in no bucket, so only the tenant's quota applies.
+        quotas = Quotas(tenant=Quota(principal.quota_bytes))
+        tenant, region = (principal.tenant_id, principal.tenant_name), self._settings.region
+        async with self._objects.room(
+            BucketRecord(0, "", *tenant, region, datetime.now(UTC), quotas=quotas), size=size
+        ) as room:
+            room.give_back()
 
 
 def _as_signed(request: S3Request) -> S3Request:

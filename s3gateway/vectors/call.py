@@ -6,11 +6,12 @@ Nobody learns whether something exists that they have no permission for. Must no
 from __future__ import annotations
 
 import re
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 
-from dataplane.access.decide import decide_resource, holds_everything
+from dataplane.access.decide import decide_resource
 from dataplane.access.policy.document import DENIES_ALL, Policy
 from dataplane.access.policy.identity import parse_service_policy
 from dataplane.access.policy.patterns import Values
@@ -23,7 +24,6 @@ from s3gateway.vectors.parameters import Parameters, shown
 
 SERVICE: Final = "s3vectors"
 _ARN: Final = re.compile(r"arn:[a-z0-9-]+:s3vectors:[a-z0-9-]*:([^:/]*):bucket/([a-z0-9.-]+)(?:/index/([a-z0-9.-]+))?")
-_OF_THE_POLICY: Final = frozenset(f"{SERVICE}:{verb}VectorBucketPolicy" for verb in ("Get", "Put", "Delete"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +36,8 @@ class VectorCall:
     """What the request has for the condition keys of policies."""
     region: str
     store: VectorStore
+    require_room: Callable[[int], Awaitable[None]] | None = None
+    """Raises `StorageQuotaExceeded` unless the tenant's quota has this many bytes left. None if the call only reads."""
 
     @property
     def tenant_id(self) -> int:
@@ -49,11 +51,9 @@ class VectorCall:
         """Raises `AccessDenied`."""
         action = action or self.action
         principal = self.principal
-        if holds_everything(principal) and (
-            principal.policies is None and (policy is None or action in _OF_THE_POLICY)
-        ):
-            return
-        decision = decide_resource(principal, action, resource, self.values, None if policy is None else _read(policy))
+        decision = decide_resource(
+            principal, action, resource, self.values, None if policy is None else read_vector_policy(policy)
+        )
         if not decision.allowed:
             raise AccessDenied(
                 f"User: {caller_arn(principal)} is not authorized to perform: {action} on resource: {resource} because "
@@ -116,7 +116,7 @@ class VectorCall:
 
 
 @lru_cache(maxsize=256)
-def _read(policy: str) -> Policy:
+def read_vector_policy(policy: str) -> Policy:
     """One that an older version cannot read denies everything."""
     try:
         return parse_service_policy(policy, SERVICE)

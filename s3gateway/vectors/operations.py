@@ -37,6 +37,7 @@ LISTED: Final = 500
 """Where the request does not say."""
 MOST_LISTED_BYTES: Final = 4 << 20
 """Of the numbers in one page."""
+_NUMBER_BYTES: Final = 4
 
 GET_VECTORS: Final = f"{SERVICE}:GetVectors"
 
@@ -209,6 +210,8 @@ async def put_vectors(call: VectorCall) -> Result:
                 f"vectors[{number}].key", shown(vector.key), "another vector of the request has it too"
             )
         new[vector.key] = vector
+    assert call.require_room is not None, "requests that write have it"
+    await call.require_room(len(new) * index.dimension * _NUMBER_BYTES)
     await call.store.items.put(index, new.values())
     return {}
 
@@ -226,7 +229,7 @@ async def list_vectors(call: VectorCall) -> Result:
     segment = Segment(call.parameters.number("segmentIndex", 0, least=0, most=count - 1), count)
     limit, after = _page(call.parameters, MOST_LISTED)
     if wanted.embedding:
-        limit = min(limit, max(1, MOST_LISTED_BYTES // (4 * index.dimension)))
+        limit = min(limit, max(1, MOST_LISTED_BYTES // (_NUMBER_BYTES * index.dimension)))
     found = await call.store.items.list(index, wanted, after=after, limit=limit + 1, segment=segment)
     return {"vectors": [_vector(one) for one in found[:limit]], **_next(found, limit, lambda one: one.key)}
 

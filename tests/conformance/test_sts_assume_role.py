@@ -155,3 +155,10 @@ def test_what_is_refused(s3_node: S3Node, iam: Any) -> None:
     noise = "".join(chr(0x4E00 + number * 7 % 20000) for number in range(256))
     tags = [{"Key": f"{number}-{noise[number : number + 120]}", "Value": noise[::-1]} for number in range(50)]
     assert refusal(sts.assume_role, **asked, Tags=tags) == (403, "AccessDenied")
+
+
+def test_a_deny_of_the_caller_stops_session_tags(s3_node: S3Node, iam: Any) -> None:
+    user, app = new_user(s3_node, document(allow("sts:TagSession", Effect="Deny")))
+    arn = new_role(iam, trust({"AWS": f"arn:aws:iam::default:user/{user}"}, "sts:*"))
+    assert assume(app, arn).session_token
+    assert refusal(assume, app=app, arn=arn, Tags=[{"Key": "team", "Value": "blue"}]) == (403, "AccessDenied")

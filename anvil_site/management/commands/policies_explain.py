@@ -15,13 +15,15 @@ from dataplane.errors import InvalidArgument
 class Command(ControlCommand):
     help = (
         "Show whether a client id is allowed an action, with every grant and policy statement that applies. "
-        "Conditions are evaluated as if the request had no value for them; ACLs of single objects are not included."
+        "The request has no headers and does not use TLS. The owner, ACL and tags of an existing object count."
     )
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--client-id", required=True, help="client id of the app, its S3 access key")
         parser.add_argument("--action", required=True, help="an action as in policies: s3:GetObject, iam:CreateUser")
-        parser.add_argument("--resource", required=True, help="BUCKET, BUCKET/KEY, * or an ARN")
+        parser.add_argument(
+            "--resource", required=True, help="BUCKET, BUCKET/KEY, *, an ARN, or the object type of relationships"
+        )
         parser.add_argument("--source-ip", default="", help="source address of the request")
         parser.add_argument("--with-policy", type=Path, metavar="FILE", help="try an IAM policy as if it were attached")
 
@@ -47,8 +49,8 @@ class Command(ControlCommand):
             access_key=client_id,
             policy="" if options["with_policy"] is None else options["with_policy"].read_text(),
         )
-        found = explain(question, accountless=load_options(os.environ).accountless_tenant)
+        node = load_options(os.environ)
+        found = explain(question, accountless=node.accountless_tenant, region=node.region)
         voices = [f"{voice.effect}: {voice.source}, {voice.statement}" for voice in found.voices]
-        self.show(
-            {"allowed": found.decision.allowed, "reason": found.decision.reason.value, "who_speaks_of_it": voices}
-        )
+        shown = {"allowed": found.decision.allowed, "reason": found.decision.reason.value, "who_speaks_of_it": voices}
+        self.show({**shown, "note": found.note} if found.note else shown)

@@ -36,7 +36,7 @@ class Leases(Protocol):
 
 
 class LeaseServicer(leases_pb2_grpc.LeaseServiceServicer):
-    """Only permissions are asked for, as with watches: no object is written that access logs could name."""
+    """Calls ask for a permission only, as watches do. No object is written, so they are no changes in a journal."""
 
     def __init__(self, callers: Callers, authorizer: Authorizer, leases: Leases) -> None:
         self._callers = callers
@@ -51,17 +51,17 @@ class LeaseServicer(leases_pb2_grpc.LeaseServiceServicer):
         if _TOKEN.fullmatch(request.idempotency_key) is None:
             reason = "it has 1 to 64 printable ASCII characters"
             raise InvalidArgument("idempotency_key", request.idempotency_key[:100], reason)
-        bucket = await self._bucket(request, context)
+        bucket = await self._bucket(request, context, "REST.PUT.LEASE")
         lease = await self._leases.acquire(bucket, request.name, owner, ttl_seconds, request.idempotency_key)
         return _message(bucket, lease)
 
     async def RenewLease(self, request: messages.RenewLeaseRequest, context: Any) -> messages.Lease:
         ttl_seconds = _ttl_of(request.ttl_seconds)
-        bucket = await self._bucket(request, context)
+        bucket = await self._bucket(request, context, "REST.PUT.LEASE")
         return _message(bucket, await self._leases.renew(bucket, Fence(request.name, request.token), ttl_seconds))
 
     async def ReleaseLease(self, request: messages.ReleaseLeaseRequest, context: Any) -> messages.ReleaseLeaseResponse:
-        bucket = await self._bucket(request, context)
+        bucket = await self._bucket(request, context, "REST.DELETE.LEASE")
         await self._leases.release(bucket, Fence(request.name, request.token))
         return messages.ReleaseLeaseResponse()
 
@@ -71,7 +71,9 @@ class LeaseServicer(leases_pb2_grpc.LeaseServiceServicer):
             raise InvalidArgument("prefix", request.prefix[:100], "no name has a NUL character")
         caller = await self._callers.caller(context)
         # As a listing of keys; that one would let callers in who may see some of them only, and leave out the others.
-        wanted = Wanted(caller, "ListenNotification", request.bucket, query={"prefix": request.prefix})
+        wanted = Wanted(
+            caller, "ListenNotification", request.bucket, query={"prefix": request.prefix}, logged_as="REST.GET.LEASES"
+        )
         bucket = await self._authorizer.check(wanted)
         found = await self._leases.held(bucket, prefix=request.prefix, after=after, limit=size + 1)
         response = messages.ListLeasesResponse(leases=[_message(bucket, lease) for lease in found[:size]])
@@ -79,11 +81,13 @@ class LeaseServicer(leases_pb2_grpc.LeaseServiceServicer):
             response.next_page_token = write_token(found[size - 1].name)
         return response
 
-    async def _bucket(self, request: Any, context: Any) -> BucketRecord:
+    async def _bucket(self, request: Any, context: Any, logged_as: str) -> BucketRecord:
         """Where the caller may write an object of the lease's name."""
         require_key(request.name)
         caller = await self._callers.caller(context)
-        return await self._authorizer.check(Wanted(caller, "PutObject", request.bucket, request.name))
+        return await self._authorizer.check(
+            Wanted(caller, "PutObject", request.bucket, request.name, logged_as=logged_as)
+        )
 
 
 def _ttl_of(seconds: float) -> float:

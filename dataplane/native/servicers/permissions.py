@@ -20,7 +20,7 @@ from dataplane.authz.relationship import EVERYONE, Relationship, Subject, Thing
 from dataplane.contracts import Principal
 from dataplane.errors import InvalidArgument
 from dataplane.native import authz_messages as values
-from dataplane.native.callers import Callers, require
+from dataplane.native.callers import Callers
 from dataplane.native.error_map import status_of
 from dataplane.native.relation_tokens import RelationTokens, write_token
 
@@ -208,19 +208,13 @@ class PermissionsServicer(service.PermissionsServiceServicer):
 
     async def _reader(self, request: Any, context: Any, *types: str) -> Principal:
         values.check_consistency(request)
-        caller = await self._callers.principal(context)
-        for type_name in types:
-            require(caller, RELATION_READ, type_name)
-        return caller
+        return await self._callers.require_relations(context, [(RELATION_READ, each) for each in types])
 
     async def _writer(self, context: Any, types: set[str], conditions: list[Condition] | None = None) -> Principal:
         """A condition tells whether there are relationships: it takes the permission to read them."""
-        caller = await self._callers.principal(context)
-        for type_name in types:
-            require(caller, RELATION_WRITE, type_name)
-        for condition in conditions or ():
-            require(caller, RELATION_READ, condition.filter.object_type or EVERYTHING)
-        return caller
+        rights = [(RELATION_WRITE, each) for each in types]
+        rights += [(RELATION_READ, each.filter.object_type or EVERYTHING) for each in conditions or ()]
+        return await self._callers.require_relations(context, rights)
 
     async def _pages(
         self, caller: Principal, which: Filter, after: Relationship | None, limit: int, *, at_once: int = PAGE

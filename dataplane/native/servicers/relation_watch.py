@@ -21,16 +21,16 @@ from dataplane.contracts import Principal
 from dataplane.errors import InvalidArgument, OverLimit
 from dataplane.metadata.journal.change_order import ChangePlace, ChangesDropped
 from dataplane.native import authz_messages as values
-from dataplane.native.callers import Callers, require
+from dataplane.native.callers import Callers
 from dataplane.native.error_map import ERROR_NAME_KEY
 from dataplane.native.interceptors.request_id import REQUEST_ID_KEY, request_id
 from dataplane.native.relation_tokens import is_of, read_token, write_token
 from dataplane.watch import feed
 from dataplane.watch.errors import WatchEnded
+from dataplane.watch.watches import PERMISSION_SECONDS
 
 CHECKPOINT_SECONDS: Final = 1.0
 """As often as SpiceDB sends them, where nothing else is to be told."""
-PERMISSION_SECONDS: Final = 60.0
 MAX_FILTERS: Final = 100
 MAX_OF_TENANT: Final = 500
 """Watches of a worker. `MAX_WATCHES` bounds those of all tenants."""
@@ -87,10 +87,7 @@ class RelationWatchServicer(service.WatchServiceServicer):
 
     async def _reader(self, context: Any, wanted: _Wanted) -> Principal:
         """Raises what a call is refused with, now: the caller's token may have expired, its permission withdrawn."""
-        caller = await self._callers.principal(context)
-        for type_name in wanted.types:
-            require(caller, RELATION_READ, type_name)
-        return caller
+        return await self._callers.require_relations(context, [(RELATION_READ, each) for each in wanted.types])
 
     @asynccontextmanager
     async def _joined(

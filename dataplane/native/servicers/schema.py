@@ -10,7 +10,7 @@ from authzed.api.v1 import schema_service_pb2_grpc as service
 from dataplane.access.actions import EVERYTHING, RELATION_READ, RELATION_SCHEMA
 from dataplane.authz.port import Relations
 from dataplane.errors import NoSuchResource
-from dataplane.native.callers import Callers, require
+from dataplane.native.callers import Callers
 from dataplane.native.relation_tokens import RelationTokens, write_token
 
 
@@ -21,8 +21,7 @@ class SchemaServicer(service.SchemaServiceServicer):
         self._tokens = RelationTokens(relations)
 
     async def ReadSchema(self, request: messages.ReadSchemaRequest, context: Any) -> messages.ReadSchemaResponse:
-        caller = await self._callers.principal(context)
-        require(caller, RELATION_READ, EVERYTHING)
+        caller = await self._callers.require_relations(context, [(RELATION_READ, EVERYTHING)])
         at = await self._tokens.now(caller.tenant_id)
         text = await self._relations.read_schema(caller.tenant_id)
         if not text:
@@ -30,7 +29,6 @@ class SchemaServicer(service.SchemaServiceServicer):
         return messages.ReadSchemaResponse(schema_text=text, read_at=at)
 
     async def WriteSchema(self, request: messages.WriteSchemaRequest, context: Any) -> messages.WriteSchemaResponse:
-        caller = await self._callers.principal(context)
-        require(caller, RELATION_SCHEMA, EVERYTHING)
+        caller = await self._callers.require_relations(context, [(RELATION_SCHEMA, EVERYTHING)])
         moment = await self._relations.write_schema(caller.tenant_id, request.schema, actor=caller.actor)
         return messages.WriteSchemaResponse(written_at=write_token(moment))

@@ -18,6 +18,7 @@ from dataplane.native.message_body import MessageBody
 from dataplane.native.stream_records import START, Place, Records, Stored, place_of, record_key, require_space
 from dataplane.native.v1 import objects_pb2, streams_pb2_grpc
 from dataplane.native.v1 import streams_pb2 as messages
+from dataplane.objects.results import PutResult
 from dataplane.objects.store import ObjectStore
 from dataplane.objects.whole_body import WholeBody
 
@@ -82,11 +83,9 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
         caller, bucket = await self._writer(request, context)
         end = await self._end(caller, bucket, request.stream)
         [first] = await self._records.page(bucket, request.stream, 0, 1)
-        if first.place == START:
-            await self._join(caller, request, end)
+        made = await (self._join(caller, request, end) if first.place == START else self._joined(caller, request, end))
         change = await self._delete(caller, bucket, request.stream, end)
-        made = await self._objects.head(bucket, request.stream)
-        version_id = values.id_of(made.version_id if made.in_versioned_bucket else None)
+        version_id = values.id_of(made.version_id)
         response = messages.SealStreamResponse(version_id=version_id, etag=made.etag, size=made.size, change=change)
         response.last_modified.FromDatetime(made.last_modified)
         return response
@@ -97,7 +96,9 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
         """Who may write the first record: each one is asked for again."""
         values.require_key(request.stream)
         caller = await self._callers.caller(context)
-        first = Wanted(caller, "PutObject", request.bucket, record_key(request.stream, START))
+        first = Wanted(
+            caller, "PutObject", request.bucket, record_key(request.stream, START), logged_as="REST.POST.STREAM"
+        )
         return caller, await self._authorizer.check(first)
 
     async def _append(self, caller: Caller, bucket: BucketRecord, stream: str, data: bytes, guards: Guards) -> Place:
@@ -131,7 +132,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
             assert last is not None, "it has an end"
             return last.place
 
-    async def _join(self, caller: Caller, request: messages.SealStreamRequest, end: Place) -> None:
+    async def _join(self, caller: Caller, request: messages.SealStreamRequest, end: Place) -> PutResult:
         """Makes the object of all records."""
         key = request.stream
         described = objects_pb2.PutObjectHeader(
@@ -150,7 +151,24 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
             attributes = await writing.new_attributes(end.offset)
             async with aclosing(self._pieces(reading, key)) as pieces:
                 body = MessageBody(objects_pb2.PutObjectRequest(header=described), pieces, writing)
-                await self._objects.put(writing.bucket, key, body, attributes)
+                return await self._objects.put(writing.bucket, key, body, attributes)
+
+    async def _joined(self, caller: Caller, request: messages.SealStreamRequest, end: Place) -> PutResult:
+        """Return the object that an earlier seal made, if the caller may read it.
+
+        The first record can also be missing because somebody deleted it. Then the other records are the only copy of
+        their data, so this raises `InvalidArgument` unless an object with the size of the stream exists.
+        """
+        try:
+            async with self._authorizer.admit(Wanted(caller, "HeadObject", request.bucket, request.stream)) as admitted:
+                made = await admitted.find_object()
+        except NoSuchKey:
+            made = None
+        if made is None or made.size != end.offset:
+            reason = f"its first record is gone, and there is no object of its {end.offset} bytes; nothing was deleted"
+            raise InvalidArgument("stream", request.stream, reason)
+        version_id = made.version_id if made.version_id or made.in_versioned_bucket else None
+        return PutResult(made.etag, version_id, made.checksum, made.size, made.last_modified)
 
     async def _delete(self, caller: Caller, bucket: BucketRecord, stream: str, end: Place) -> str:
         """All records but the end, with their versions; the first one by itself, since it says that all are there. What
@@ -158,8 +176,9 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
         limit, prefix = 1, record_key(stream, START).removesuffix(f"{START.offset:010d}-{START.number:06d}")
         after: str = ""
         version: str | None = None
-        async with self._authorizer.admit(Wanted(caller, "DeleteObjects", bucket.name)) as admitted:
-            while True:
+        while True:
+            # Each page is a request of its own, with its own lines in the access log.
+            async with self._authorizer.admit(Wanted(caller, "DeleteObjects", bucket.name)) as admitted:
                 page = await self._objects.list_versions(
                     bucket, prefix=prefix, after_key=after, after_version_id=version, limit=limit
                 )
@@ -169,7 +188,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
                     await admitted.delete_each(items)
                 if page.next_key is None or len(items) < len(page.versions):
                     return await change_of(admitted)
-                after, version, limit = page.next_key, page.next_version_id, values.MAX_PAGE
+            after, version, limit = page.next_key, page.next_version_id, values.MAX_PAGE
 
     # --- Reading ---
 

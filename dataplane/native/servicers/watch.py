@@ -47,7 +47,7 @@ class WatchServicer(service.WatchServiceServicer):
             await context.abort(grpc.StatusCode.OUT_OF_RANGE, str(error), trailers)
 
     async def _watch(self, request: messages.WatchRequest, context: Any) -> None:
-        bucket, objects, shown = await self._watchable(request, context)
+        bucket, objects, shown = await self._watchable(request, context, logged_as="REST.GET.BUCKET")
 
         async def still_allowed() -> bool:
             now = await self._watchable(request, context)
@@ -59,7 +59,7 @@ class WatchServicer(service.WatchServiceServicer):
         async with self._watches.open(wanted, token=request.after, still_allowed=still_allowed, shown=shown) as watch:
             beginning = watch.token
             if request.initial and not request.after:
-                async for listed in wanted.existing(objects):
+                async for listed in watch.existing(objects):
                     await context.write(messages.WatchResponse(existing=map(_existing, listed)))
             await context.write(messages.WatchResponse(token=beginning))
             async for events in watch.news():
@@ -71,11 +71,13 @@ class WatchServicer(service.WatchServiceServicer):
                     await context.write(messages.WatchResponse(token=watch.token))
         raise WatchEnded
 
-    async def _watchable(self, request: messages.WatchRequest, context: Any) -> Watchable:
+    async def _watchable(self, request: messages.WatchRequest, context: Any, *, logged_as: str = "") -> Watchable:
         """Raises what a call is refused with, now: the caller's token may have expired, its permission withdrawn."""
         caller = await self._callers.caller(context)
         query = {"prefix": request.prefix}
-        return await self._authorizer.watch(WantedCall(caller, "ListenNotification", request.bucket, query=query))
+        return await self._authorizer.watch(
+            WantedCall(caller, "ListenNotification", request.bucket, query=query, logged_as=logged_as)
+        )
 
 
 def _change(event: JournalEvent) -> messages.Change:

@@ -12,13 +12,14 @@ from django.core.management import call_command
 from django.core.management.base import CommandError
 
 from control.deployment import RegionalSide
-from control.models import App, Region
+from control.models import App, IamRole, Region
 from control.services.accounts import policies
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import bucket_documents, buckets
 from control.services.iam import groups, managed, owned
 from control.services.origin import Origin
 from dataplane.contracts import DocumentKind
+from dataplane.metadata.models import ObjectVersionRow, VectorBucketRow
 
 ORIGIN = Origin("test")
 
@@ -84,3 +85,52 @@ def test_a_policy_can_be_tried(issued: IssuedCredential, tmp_path: Path) -> None
 def test_a_temporary_credential_is_not_called_unknown() -> None:
     with pytest.raises(CommandError, match="temporary credentials are not stored"):
         explained("ASIAPULMX5GXF4DOPBDW", "s3:GetObject", "photos/cat")
+
+
+def test_the_object_and_the_prefix_count_as_in_a_request(
+    issued: IssuedCredential, app: App, region: Region, regional: RegionalSide
+) -> None:
+    wanted = {"tenant_id": app.tenant_id, "region": region.name, "object_lock": False}
+    bucket = buckets.create("photos-of-acme", **wanted, origin=ORIGIN, regional=regional)
+    policies.grant(app, action="object:*", resource="photos-of-acme/a*", origin=ORIGIN)
+    secret = statement(
+        "Deny", "s3:GetObject", Principal="*", Condition={"StringEquals": {"s3:ExistingObjectTag/t": "1"}}
+    )
+    bucket_documents.put(bucket, DocumentKind.POLICY, policy(secret), origin=ORIGIN)
+    for key, columns in {
+        "a-foreign": {"owner": "other"},
+        "a-tagged": {"tags": {"t": "1"}},
+        "public": {"acl": "READ @AllUsers"},
+    }.items():
+        ObjectVersionRow.objects.create(bucket_id=bucket.id, key=key, change=0, **columns)
+    foreign = "the object belongs to another tenant, and its ACL does not allow it"
+    for action, path, reason in (
+        ("s3:GetObject", "a-foreign", foreign),
+        ("s3:getobjectversiontagging", "a-foreign", foreign),
+        ("s3:DeleteObject", "a-foreign", "a grant of the app"),
+        ("s3:GetObject", "a-tagged", "the bucket's policy denies it"),
+        ("s3:GetObject", "public", "the object's ACL allows it"),
+        ("s3:BypassGovernanceRetention", "a", "a grant of the app"),
+        ("s3:ListBucket", "a/", "a grant of the app"),
+        ("s3:ListBucket", "b/", "no grant of the app covers this"),
+    ):
+        assert explained(issued.access_key, action, f"photos-of-acme/{path}")["reason"] == reason, (action, path)
+
+
+def test_other_services_are_decided_by_their_own_policies(issued: IssuedCredential, app: App) -> None:
+    me, role = {"AWS": "arn:aws:iam::acme:user/uploader"}, "arn:aws:iam::acme:role/reader"
+    assert not explained(issued.access_key, "sts:AssumeRole", role)["allowed"]
+    trust = policy({"Effect": "Allow", "Principal": me, "Action": "sts:AssumeRole"})
+    IamRole.objects.create(tenant=app.tenant, name="reader", trust_policy=trust)
+    assert explained(issued.access_key, "sts:AssumeRole", role)["reason"] == "the role's trust policy allows it"
+
+    queries = policy(statement("Allow", "s3vectors:QueryVectors", Principal=me, Resource="*"))
+    VectorBucketRow.objects.create(tenant_id=app.tenant_id, name="media", policy=queries)
+    index = "arn:aws:s3vectors:us-east-1:acme:bucket/media/index/movies"
+    assert explained(issued.access_key, "s3vectors:QueryVectors", index)["allowed"]
+
+    policies.grant(app, action="relation:read", resource="folder", origin=ORIGIN)
+    assert explained(issued.access_key, "relation:read", "folder")["allowed"]
+    owned.put_inline(app, "none", policy(statement("Deny", "*", Resource="*")), origin=ORIGIN)
+    for action, resource in (("relation:read", "folder"), ("sts:AssumeRole", role)):
+        assert explained(issued.access_key, action, resource)["reason"] == "a policy of the caller denies it"

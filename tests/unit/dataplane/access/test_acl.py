@@ -75,7 +75,7 @@ def test_several_actions_need_one_permission() -> None:
 
 
 def wanted(owner: str, acl: Acl) -> ObjectAccess:
-    return ObjectAccess("object:read", "photos/a", Permission.READ, owner, acl)
+    return ObjectAccess("object:read", "s3:GetObject", "photos/a", owner, acl)
 
 
 def test_an_object_is_its_owners() -> None:

@@ -14,7 +14,7 @@ from dataplane.access.tokens import issue_token
 from dataplane.contracts import Credential, Grant
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidCredential, InvalidToken
 from dataplane.identity import Session
-from dataplane.native.callers import Callers, require
+from dataplane.native.callers import Callers
 from tests.support.doubles.memory_directory import MemoryDirectory
 
 SECRET = "a secret of more than thirty-two bytes"
@@ -51,11 +51,10 @@ def callers(directory: MemoryDirectory) -> Callers:
 
 
 async def test_a_credential(callers: Callers) -> None:
-    principal = await callers.principal(Call(("authorization", "Bearer AKID:s3/cr+t")))
-    assert principal.grants == (READ, WRITE)
-    require(principal, "relation:read", "folder")
+    call = Call(("authorization", "Bearer AKID:s3/cr+t"))
+    assert (await callers.require_relations(call, [("relation:read", "folder")])).grants == (READ, WRITE)
     with pytest.raises(AccessDenied, match="relation:read on 'document'"):
-        require(principal, "relation:read", "document")
+        await callers.require_relations(call, [("relation:read", "document")])
 
 
 async def test_a_token_has_the_grants_that_it_was_made_for_and_that_the_app_still_has(
@@ -84,8 +83,7 @@ def add_session(directory: MemoryDirectory, expires_at: datetime, policy: str = 
 
 async def test_a_temporary_credential_until_it_expires(callers: Callers, directory: MemoryDirectory) -> None:
     call = add_session(directory, NOW + timedelta(seconds=1))
-    principal = await callers.principal(call)
-    require(principal, "relation:read", "folder")
+    await callers.require_relations(call, [("relation:read", "folder")])
     with pytest.raises(InvalidCredential):  # it is none without its token
         await callers.principal(Call(("authorization", "Bearer TEMP:temporary")))
     with pytest.raises(ExpiredToken):
@@ -95,9 +93,9 @@ async def test_a_temporary_credential_until_it_expires(callers: Callers, directo
 async def test_a_session_policy_limits_relationships_too(callers: Callers, directory: MemoryDirectory) -> None:
     statement = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}
     policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
-    principal = await callers.principal(add_session(directory, NOW + timedelta(hours=1), policy))
+    call = add_session(directory, NOW + timedelta(hours=1), policy)
     with pytest.raises(AccessDenied):
-        require(principal, "relation:read", "folder")
+        await callers.require_relations(call, [("relation:read", "folder")])
 
 
 async def test_a_call_says_where_it_comes_from(callers: Callers) -> None:
@@ -121,3 +119,45 @@ async def test_a_wrong_credential(callers: Callers, bearer: str) -> None:
 async def test_no_token(callers: Callers, metadata: tuple[tuple[str, str], ...]) -> None:
     with pytest.raises(InvalidToken):
         await callers.principal(Call(*metadata))
+
+
+def with_policies(directory: MemoryDirectory, own: dict[str, str], boundary: dict[str, str] | None = None) -> Call:
+    """Give the app an IAM policy of one statement on all resources, and perhaps a boundary."""
+    own_policy, *limits = (
+        parse_identity_policy(json.dumps({"Version": "2012-10-17", "Statement": {"Resource": "*", **each}}))
+        for each in (own, boundary)
+        if each is not None
+    )
+    credential = directory.credentials["AKID"]
+    principal = replace(credential.principal, policies=IdentityPolicies(own_policy, tuple(limits)))
+    directory.credentials["AKID"] = replace(credential, principal=principal)
+    return Call(("authorization", "Bearer AKID:s3/cr+t"))
+
+
+@pytest.mark.parametrize(
+    ("own", "boundary", "reason"),
+    [
+        ({"Effect": "Deny", "Action": "*"}, None, "denies it"),
+        ({"Effect": "Deny", "Action": "relation:read"}, None, "denies it"),
+        ({"Effect": "Allow", "Action": "*"}, {"Effect": "Allow", "Action": "s3:*"}, "boundary"),
+    ],
+)
+async def test_iam_policies_limit_the_grants_for_relationships(
+    callers: Callers, directory: MemoryDirectory, own: dict[str, str], boundary: dict[str, str] | None, reason: str
+) -> None:
+    call = with_policies(directory, own, boundary)
+    token = issue_token(SECRET, directory.credentials["AKID"].principal, (READ,), now=NOW, token_id="id")
+    for each in (call, Call(("authorization", f"Bearer {token}"))):
+        with pytest.raises(AccessDenied, match=reason):
+            await callers.require_relations(each, [("relation:read", "folder")])
+
+
+async def test_a_policy_allows_a_token_nothing_beyond_its_scopes(callers: Callers, directory: MemoryDirectory) -> None:
+    await callers.require_relations(
+        with_policies(directory, {"Effect": "Allow", "Action": "*"}), [("relation:read", "*")]
+    )
+    token = issue_token(SECRET, directory.credentials["AKID"].principal, (READ,), now=NOW, token_id="id")
+    call = Call(("authorization", f"Bearer {token}"))
+    await callers.require_relations(call, [("relation:read", "folder")])
+    with pytest.raises(AccessDenied):
+        await callers.require_relations(call, [("relation:read", "*")])

@@ -38,6 +38,11 @@ async def read(client: Client, **fields: Any) -> list[tuple[int, bytes]]:
     return [(each.offset, each.data) async for each in client.ReadRecords(reading(**fields))]
 
 
+async def put(client: Client, key: str, data: bytes) -> None:
+    header = objects_pb2.PutObjectHeader(bucket="photos", key=key)
+    await client.PutObject(iter([objects_pb2.PutObjectRequest(header=header, data=data, last=True)]))
+
+
 async def keys(client: Client) -> list[str]:
     page = await client.ListObjects(objects_pb2.ListObjectsRequest(bucket="photos"))
     return [found.key for found in page.objects]
@@ -156,3 +161,27 @@ async def test_the_permissions_are_those_of_the_records(api: NativeApi) -> None:
     ):
         assert await refused(call) == (Code.PERMISSION_DENIED, "AccessDenied")
     assert len(await read(api.client())) >= 1
+
+
+async def test_a_forged_end_tells_nothing_of_an_object_that_the_caller_may_not_read(api: NativeApi) -> None:
+    api.add_app("WRITER", grants=(Grant("object:*", "photos/log.records/*"),))
+    await put(api.client(), "log", b"x")
+    writer = api.client("WRITER")
+    await put(writer, "log.records/0000000001-000001", b"")
+    sealing = writer.SealStream(messages.SealStreamRequest(bucket="photos", stream="log"))
+    assert await refused(sealing) == (Code.PERMISSION_DENIED, "AccessDenied")
+
+
+@pytest.mark.parametrize("older", [None, b"an older object"])
+async def test_a_seal_keeps_the_records_of_a_stream_that_lost_its_first_one(
+    api: NativeApi, older: bytes | None
+) -> None:
+    client = api.client()
+    if older is not None:
+        await put(client, "log", older)
+    for data in (b"one", b"two"):
+        await client.AppendRecord(record(data))
+    await client.DeleteObject(objects_pb2.DeleteObjectRequest(bucket="photos", key="log.records/0000000000-000000"))
+    sealing = client.SealStream(messages.SealStreamRequest(bucket="photos", stream="log"))
+    assert await refused(sealing) == (Code.INVALID_ARGUMENT, "InvalidArgument")
+    assert (3, b"two") in await read(client)

@@ -175,6 +175,30 @@ async def test_permissions_are_asked_for_again(
         assert (await refused(call)).code() is grpc.StatusCode.PERMISSION_DENIED
 
 
+async def test_the_first_listing_ends_when_the_permission_does(
+    start: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(watches_module, "PERMISSION_SECONDS", 0)
+    async with start() as node:
+        list_objects = TwoObjects.list_objects
+
+        async def withdrawing(*arguments: Any, **options: Any) -> ObjectPage:
+            node.rules.prefix = None if options["after"] else ""
+            return await list_objects(*arguments, **options)
+
+        monkeypatch.setattr(TwoObjects, "list_objects", withdrawing)
+        call = node.watch(initial=True)
+        assert [each.key for each in (await call.read()).existing] == ["a/1"]
+        with pytest.raises(grpc.aio.AioRpcError) as ended:
+            await call.read()
+        assert ended.value.code() is grpc.StatusCode.PERMISSION_DENIED
+
+
+def test_a_quiet_watch_notices_a_withdrawn_permission_within_a_minute() -> None:
+    """It wakes every `QUIET_SECONDS`, and a change of permissions takes a second to reach it."""
+    assert watches_module.PERMISSION_SECONDS + watches_module.QUIET_SECONDS + 1 < 60
+
+
 async def test_nobody_watches_without_a_credential(start: Callable[..., Any]) -> None:
     async with start() as node:
         error = await refused(node.stub.Watch(WatchRequest(bucket=BUCKET.name)))

@@ -1,0 +1,57 @@
+"""Only `dataplane.access` evaluates grants, policies and ACLs. Every API asks `dataplane/access/decide.py`."""
+
+from __future__ import annotations
+
+import ast
+from pathlib import Path
+
+from tests.tidy import repository
+
+EVALUATING_METHODS = {
+    **dict.fromkeys(("judge", "judge_any", "means_action", "means_principal", "means_resource"), ""),
+    "applies": "statement",
+    "standing": "policies",
+}
+"""Method -> how the name of its owner ends. Other classes have methods of these names too."""
+EVALUATING_FUNCTIONS = {"matches", "covers_action", "covers_resource", "reaches_below", "reach", "bucket_permission"}
+EXCEPTIONS = {
+    # These only list the grants and statements that apply to a request. The decision is the gateway's.
+    ("anvil_site/management/explanation.py", "matches"),
+    ("anvil_site/management/explanation.py", "applies"),
+    ("anvil_site/management/explanation.py", "principal.grants"),
+    # Token scopes are cut to the app's grants.
+    ("dataplane/native/callers.py", "principal.grants"),
+    ("dataplane/native/servicers/auth.py", "principal.grants"),
+    # A relationship is added to the caller's grants before the decision.
+    ("s3gateway/authorization/stages.py", "principal.grants"),
+}
+
+
+def evaluations(tree: ast.AST) -> set[str]:
+    """Return the names by which a module looks at permissions itself."""
+    found: set[str] = set()
+    for node in ast.walk(tree):
+        if isinstance(node, ast.ImportFrom) and (node.module or "").startswith("dataplane.access"):
+            found |= {alias.name for alias in node.names} & EVALUATING_FUNCTIONS
+        elif isinstance(node, ast.Attribute):
+            owner = ast.unparse(node.value)
+            if node.attr == "grants" and owner.endswith(("principal", "caller")):
+                found.add("principal.grants")
+            elif node.attr in EVALUATING_METHODS and owner.endswith(EVALUATING_METHODS[node.attr]):
+                found.add(node.attr)
+    return found
+
+
+def test_no_api_has_an_authorization_rule_of_its_own() -> None:
+    outside = (path for path in repository.package_files() if not path.is_relative_to(Path("dataplane/access")))
+    found = {(str(path), name) for path in outside for name in evaluations(repository.tree(path))}
+    assert found == EXCEPTIONS, "add a function to dataplane/access/decide.py, and call that"
+
+
+def test_a_second_rule_is_noticed() -> None:
+    second_rule = """
+from dataplane.access.grants import matches
+allowed = any(matches(grant, action, resource) for grant in principal.grants)
+allowed = allowed and principal.policies.standing(question) and document.judge(question)
+"""
+    assert evaluations(ast.parse(second_rule)) == {"matches", "principal.grants", "standing", "judge"}
