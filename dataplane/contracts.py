@@ -95,10 +95,8 @@ class Principal:
 
     tenant_id: int
     tenant_name: str
-    app_id: int
-    """The role's id where one was assumed."""
+    app_id: int  # the role's id, and its name, where one was assumed
     app_name: str
-    """Likewise."""
     access_key: str
     grants: tuple[Grant, ...] = ()
     kind: PrincipalKind = PrincipalKind.USER
@@ -112,8 +110,7 @@ class Principal:
     accountless: bool = False
     """Whether ARNs leave out the account (the tenant), as Ceph's do."""
     rates: Rates | None = None
-    quota_bytes: int | None = None
-    """The byte quota of its tenant, for writes that go to no bucket."""
+    quota_bytes: int | None = None  # of its tenant, for writes that go to no bucket
 
     @property
     def account(self) -> str:
