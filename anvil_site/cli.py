@@ -123,6 +123,7 @@ usage: anvil COMMAND ...
   repair status      show degraded objects, scrubs, and what needs attention
   repair run         scan for damage now, and repair it
   policy explain     explain why an app is allowed or denied an action
+  policy check       list stored policies that do not work as written
   debug bundle       collect what a report of a fault needs, without secrets
 
 """
@@ -200,8 +201,8 @@ def translate(arguments: Sequence[str]) -> list[str]:
             return [name, *rest]
         case [noun, verb, *rest] if noun in OWN_NOUNS and (name := _name(noun, verb)) in own_commands():
             return [name, *rest]
-        case ["policy", "explain", *rest]:
-            return [_name("policy", "explain"), *rest]
+        case ["policy", "check" | "explain" as verb, *rest]:
+            return [_name("policy", verb), *rest]
         case [group, *_] as asked if group in _GROUPS:
             return ["help", *(word for word in asked if word not in ("--help", "-h"))]
         case [first, *rest]:

@@ -40,6 +40,8 @@ class GatewaySettings:
     """Whether an app that may not list all buckets is shown those that it may use (LIST_USABLE_BUCKETS)."""
     trusted_proxies: tuple[IPv4Network | IPv6Network, ...] = ()
     """Proxies whose X-Forwarded-For and X-Forwarded-Proto say where a request comes from (TRUSTED_PROXIES)."""
+    proxy_tls_version: str = "1.2"
+    """The lowest TLS version that those proxies accept (PROXY_TLS_VERSION)."""
 
     clock_skew_seconds: int = 900
     presign_max_seconds: int = 7 * 24 * 3600

@@ -513,6 +513,12 @@ class Options(DataOptions):
         "Addresses of trusted reverse proxies. Their X-Forwarded-For and X-Forwarded-Proto set the client's address "
         "in the console, and aws:SourceIp and aws:SecureTransport in bucket policies.",
     )
+    proxy_tls_version: str = _option(
+        "PROXY_TLS_VERSION",
+        kinds.choice("1.0", "1.1", "1.2", "1.3"),
+        "1.2",
+        "Lowest TLS version that the trusted proxies accept. Policies see it as s3:TlsVersion of every HTTPS request.",
+    )
     log_level: str = _option(
         "LOG_LEVEL",
         kinds.choice("debug", "info", "warning", "error"),

@@ -7,6 +7,7 @@ from typing import Any
 
 from control.iam import web_identity
 from control.iam.call import Call, Deployment, Result
+from control.iam.condition_values import call_values
 from control.iam.issuers import IssuerKeys
 from control.iam.subjects import Subject
 from control.iam.table import OPERATIONS, Operation
@@ -75,7 +76,7 @@ def _authorize(call: Call, action: str) -> None:
     if is_unrestricted(principal):
         return
     arn = _resource(call)
-    decision = decide_administration(principal, action, arn, call.values)
+    decision = decide_administration(principal, action, arn, call_values(call, action.partition(":")[2]))
     if not decision.allowed:
         raise AccessDenied(
             f"User: {caller_arn(principal)} is not authorized to perform: {action} on resource: {arn} because "

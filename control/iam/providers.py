@@ -12,7 +12,7 @@ def provider_arn(account: str, url: str) -> str:
     return f"arn:aws:iam::{account}:oidc-provider/{url.partition('://')[2]}"
 
 
-def _provider(call: Call) -> OpenIdProvider:
+def provider_of(call: Call) -> OpenIdProvider:
     arn = call.text("OpenIDConnectProviderArn")
     address = arn.partition(":oidc-provider/")[2]
     rows = OpenIdProvider.objects.select_related("tenant").filter(tenant=call.tenant)
@@ -36,7 +36,7 @@ def create_open_id_connect_provider(call: Call) -> Result:
 
 
 def get_open_id_connect_provider(call: Call) -> Result:
-    provider = _provider(call)
+    provider = provider_of(call)
     return {
         "Url": provider.url.removeprefix("https://"),  # as AWS has it, which knows no other scheme
         "ClientIDList": provider.client_ids,
@@ -52,34 +52,34 @@ def list_open_id_connect_providers(call: Call) -> Result:
 
 
 def delete_open_id_connect_provider(call: Call) -> None:
-    providers.delete(_provider(call), origin=call.origin)
+    providers.delete(provider_of(call), origin=call.origin)
 
 
 def add_client_id_to_open_id_connect_provider(call: Call) -> None:
-    provider = _provider(call)
+    provider = provider_of(call)
     providers.update(provider, client_ids=[*provider.client_ids, call.text("ClientID")], origin=call.origin)
 
 
 def remove_client_id_from_open_id_connect_provider(call: Call) -> None:
-    provider, gone = _provider(call), call.text("ClientID")
+    provider, gone = provider_of(call), call.text("ClientID")
     kept = [client_id for client_id in provider.client_ids if client_id != gone]
     providers.update(provider, client_ids=kept, origin=call.origin)
 
 
 def update_open_id_connect_provider_thumbprint(call: Call) -> None:
-    providers.update(_provider(call), thumbprints=call.texts("ThumbprintList"), origin=call.origin)
+    providers.update(provider_of(call), thumbprints=call.texts("ThumbprintList"), origin=call.origin)
 
 
 def tag_open_id_connect_provider(call: Call) -> None:
-    provider = _provider(call)
+    provider = provider_of(call)
     providers.update(provider, tags={**provider.tags, **call.tags()}, origin=call.origin)
 
 
 def untag_open_id_connect_provider(call: Call) -> None:
-    provider, gone = _provider(call), call.texts("TagKeys")
+    provider, gone = provider_of(call), call.texts("TagKeys")
     kept = {key: value for key, value in provider.tags.items() if key not in gone}
     providers.update(provider, tags=kept, origin=call.origin)
 
 
 def list_open_id_connect_provider_tags(call: Call) -> Result:
-    return call.page_of_tags(_provider(call).tags)
+    return call.page_of_tags(provider_of(call).tags)

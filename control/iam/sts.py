@@ -20,7 +20,7 @@ from control.services.iam.scope import check_tags
 from dataplane.access.decide import decide_assumption
 from dataplane.access.policy.catalogue import normal_key
 from dataplane.access.policy.document import Policy, Question
-from dataplane.access.policy.identity import parse_identity_policy, parse_trust_policy
+from dataplane.access.policy.identity import parse_identity_policy, read_stored_trust
 from dataplane.access.policy.principals import ROOT_APP, caller_arn, unique_id, user_id
 from dataplane.access.sessions import MAX_TOKEN_CHARACTERS, SessionClaims, seal_claims
 from dataplane.contracts import Principal
@@ -82,7 +82,7 @@ def trust_of(role: IamRole | None, accountless_tenant: str) -> Policy | None:
     """Return the trust policy of the role, or None if there is no role."""
     if role is None:
         return None
-    return parse_trust_policy(role.trust_policy, accountless=bool(accountless_tenant))
+    return read_stored_trust(role.trust_policy, accountless=bool(accountless_tenant))
 
 
 def find_role(arn: str, accountless_tenant: str) -> IamRole | None:
@@ -111,6 +111,7 @@ def trust_values(
     if handover.source_identity:
         found["sts:sourceidentity"] = (handover.source_identity,)
     if role is not None:
+        found["aws:resourceaccount"] = (role.tenant.name,)
         for key, value in role.tags.items():
             found[f"aws:resourcetag/{key}"] = found[f"iam:resourcetag/{key}"] = (value,)
     return lambda key: found[key] if key in found else others(key)

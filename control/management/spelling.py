@@ -6,6 +6,7 @@ SHORT_NAMES = {"anvil_serve": "serve"}
 OWN_NOUNS = ("backup", "cluster", "debug", "import", "index", "relation", "repair")
 """Spelled without `admin`."""
 NEWER_WORDS = {
+    "policies_check": "policy check",
     "policies_explain": "policy explain",
     "policies_grant": "admin grants create",
     "policies_list": "admin grants list",

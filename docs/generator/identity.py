@@ -9,18 +9,18 @@ from control.iam.subjects import Subject
 from control.iam.table import IAM, STS
 from control.services.iam.aws_policies import AWS_POLICIES
 from dataplane.access.actions import MEANINGS
+from dataplane.access.policy.catalogue import ABSENT_KEYS, EVALUATED_KEYS, WITH_TAG
 from dataplane.access.policy.catalogue import ACTIONS as S3_ACTIONS
-from dataplane.access.policy.catalogue import KEYS_AS_WRITTEN, WITH_TAG
 from docs.generator.markdown import code, page, table
 
 _NOBODYS_RIGHT = "none: the role's trust policy decides"
 
 
 def _condition_keys() -> Iterator[tuple[str, str]]:
-    for key, actions in KEYS_AS_WRITTEN.items():
+    for key, actions in EVALUATED_KEYS.items():
         name = f"{key}/TAG" if key.lower() in WITH_TAG else key
-        where = "any action" if len(actions) == len(S3_ACTIONS) else ", ".join(map(code, sorted(actions)))
-        yield code(name), where
+        where = "any action" if actions.issuperset(S3_ACTIONS) else ", ".join(map(code, sorted(actions)))
+        yield code(name), where or "actions of IAM and STS"
 
 
 def identity_page() -> str:
@@ -44,4 +44,8 @@ def identity_page() -> str:
         "## Condition keys",
         "In policies, with all operators but `BinaryEquals`, also `...IfExists`, `ForAllValues:` and `ForAnyValue:`.",
         table(("key", "in requests with"), _condition_keys()),
+        "These keys describe things that do not exist here. They are accepted, and no request has them: "
+        + ", ".join(map(code, ABSENT_KEYS))
+        + ". The same holds for the keys of other AWS services, such as `kms:ViaService`.",
+        "A policy with [any other key](../concepts/access.md#conditions) is refused.",
     )

@@ -11,7 +11,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from dataplane.contracts import Credential, Principal
-from dataplane.crypto.signature import SERVICE, TERMINATOR, signing_key
+from dataplane.crypto.signature import ALGORITHM, SERVICE, TERMINATOR, signing_key
 from dataplane.errors import InvalidToken
 from dataplane.ports import Directory
 from s3gateway.auth.chunk_signature import ChunkSigner
@@ -25,7 +25,7 @@ from s3gateway.auth.presigned_v2 import is_presigned_v2, moved_headers_v2, parse
 from s3gateway.auth.sigv4 import Claim, verify
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.memo import MEMO_LIMIT
-from s3gateway.http.request import S3Request
+from s3gateway.http.request import S3Request, Signature
 from s3gateway.settings import GatewaySettings
 
 FALLBACK_REGION = "us-east-1"
@@ -33,6 +33,10 @@ FALLBACK_REGION = "us-east-1"
 
 CALL_EXPIRES = "900"
 """STS's, for presigned calls that do not say how long they hold: those of Go's SDK."""
+
+IN_HEADER, IN_QUERY, IN_FORM = "REST-HEADER", "REST-QUERY-STRING", "POST"
+"""The values of the condition key `s3:authType`."""
+_VERSION_2 = "AWS"
 
 _SHA256_HEX = re.compile(rb"[0-9a-fA-F]{64}")
 _PAYLOAD_KINDS = {kind.value.encode(): kind for kind in PayloadKind if kind is not PayloadKind.SIGNED}
@@ -97,6 +101,8 @@ class Authenticator:
         self._check_time(claim, now_seconds)
         key = self._signing_key(credential, claim)
         verify(request, claim, key)
+        auth_type = IN_HEADER if claim.expires_seconds is None else IN_QUERY
+        request.signature = Signature(auth_type, ALGORITHM, now_seconds - claim.signed_at, claim.payload_hash)
         if claim.expires_seconds is not None:
             request.headers = hoisted_headers(request, claim.signed_headers.known)
         return credential.principal, _payload(claim, key)
@@ -134,6 +140,7 @@ class Authenticator:
                 fields={"Expires": _iso(claim.moment), "ServerTime": _iso(now_seconds)},
             )
         verify_v2(request, claim, credential.secret_key, virtual_bucket)
+        request.signature = Signature(IN_QUERY, _VERSION_2)
         request.headers = moved_headers_v2(request)
         return credential.principal, _unsigned_payload(request)
 
@@ -144,6 +151,7 @@ class Authenticator:
         credential = await find_credential(self._directory, claim.access_key, request.security_token, now_seconds)
         self._check_skew(claim.moment, _iso(claim.moment), now_seconds)
         verify_v2(request, claim, credential.secret_key, virtual_bucket)
+        request.signature = Signature(IN_HEADER, _VERSION_2)
         return credential.principal, _unsigned_payload(request)
 
     async def authenticate_form(self, fields: Mapping[str, str], now_seconds: float) -> Principal | None:
@@ -241,6 +249,14 @@ class Authenticator:
                     "ServerTime": _iso(now_seconds),
                 },
             )
+
+
+def form_signature(fields: Mapping[str, str], now_seconds: float) -> Signature | None:
+    """Describe the signature of a form that `authenticate_form` has accepted. It never covers the file."""
+    claim, unsigned = parse_form_claim(fields), PayloadKind.UNSIGNED.value.encode()
+    if isinstance(claim, Claim):
+        return Signature(IN_FORM, ALGORITHM, now_seconds - claim.signed_at, unsigned)
+    return None if claim is None else Signature(IN_FORM, _VERSION_2, None, unsigned)
 
 
 def _scope_error(claim: Claim, what: str, **fields: str) -> S3Error:

@@ -2,27 +2,61 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import math
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Final
+from typing import Final, NamedTuple
 
-from dataplane.access.policy.catalogue import EXISTING_TAG, PREFIX, PRINCIPAL_TAG, REQUEST_TAG, REQUEST_TAG_KEYS
+from dataplane.access.policy.catalogue import (
+    EVALUATED_KEYS,
+    EXISTING_TAG,
+    PREFIX,
+    PRINCIPAL_TAG,
+    REQUEST_TAG,
+    REQUEST_TAG_KEYS,
+)
 from dataplane.access.policy.patterns import Doubt
 from dataplane.access.policy.principals import principal_arn, user_id
-from dataplane.contracts import Principal
+from dataplane.contracts import BucketRecord, Principal, Retention
 from dataplane.identity import PrincipalKind
-from s3gateway.http.client_address import Origin
+from s3gateway.auth.authenticate import IN_HEADER
+from s3gateway.auth.payload import PayloadKind
+from s3gateway.http.client_address import Origin, origin_of
+from s3gateway.http.preconditions import IF_MATCH, IF_NONE_MATCH, parse_etags
 from s3gateway.http.request import S3Request
 from s3gateway.routing.addressing import parse_copy_source
+from s3gateway.settings import GatewaySettings
+from s3gateway.shapes.object_lock import parse_hold_header, parse_retention_headers
 from s3gateway.shapes.tagging import parse_tag_header
 
 Found = tuple[str, ...] | Doubt | None
 
+_EVALUATED: Final = frozenset(key.lower() for key in EVALUATED_KEYS)
 _OF_QUERY: Final = frozenset(("s3:delimiter", "s3:max-keys", "s3:prefix"))
 _COPY_SOURCE: Final = "s3:x-amz-copy-source"
 _OF_EACH_REQUEST: Final = frozenset((_COPY_SOURCE, "s3:x-amz-metadata-directive"))
 """Headers that parts of an upload have themselves; all others are said when it begins."""
+_OF_SIGNATURE: Final = frozenset(("s3:authtype", "s3:signatureage", "s3:signatureversion", "s3:x-amz-content-sha256"))
+_OF_LOCK: Final = "s3:object-lock-"
+
+_COPIES: Final = frozenset(("CopyObject", "UploadPartCopy"))
+_CONTINUES_UPLOAD: Final = frozenset(("UploadPart", "UploadPartCopy", "CompleteMultipartUpload"))
+_PREPARES_OBJECT: Final = frozenset(("CreateMultipartUpload", "UploadPart", "UploadPartCopy"))
+"""These operations write no object yet. The preconditions are judged when the upload is completed."""
+_HONOURS_PRECONDITIONS: Final = frozenset(
+    ("PutObject", "PostObject", "CopyObject", "CompleteMultipartUpload", "RenameObject")
+)
+_LOCK_IN_HEADERS: Final = frozenset(("PutObject", "PostObject", "CopyObject", "CreateMultipartUpload"))
+_LOCK_IN_BODY: Final = frozenset(("PutObjectRetention", "PutObjectLegalHold"))
+_DAY_SECONDS: Final = 86_400
+
+
+class Lock(NamedTuple):
+    """The retention and legal hold that a request asks for."""
+
+    retention: Retention | None = None
+    legal_hold: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +69,10 @@ class Known:
     existing_tags: Mapping[str, str] = field(default_factory=dict)
     request_tags: Mapping[str, str] | None = None
     """Those in the body; None: a header may have some."""
+    lock: Lock | None = None
+    """The lock in the body, once that has been read."""
+    if_match: str | None = None
+    """The ETag that the body names for one of the keys to delete."""
 
 
 NOTHING_MORE: Final = Known()
@@ -49,17 +87,20 @@ class ConditionValues:
     origin: Origin
     now_seconds: float
     known: Known = NOTHING_MORE
-    continues_upload: bool = False
-    """Whether the request belongs to an upload that was judged when it began."""
+    settings: GatewaySettings | None = None
+    operation: str = ""
+    """The name of the S3 operation."""
+    actions: Sequence[str] = ()
+    """The policy actions that are being decided."""
+    bucket: BucketRecord | None = None
+    """The bucket in question. Without one, the resource belongs to the caller's tenant."""
 
     def __call__(self, key: str) -> Found:
-        if key.startswith(PREFIX):
-            return self._of_object(key)
-        found = self._of_caller(key)
+        found = self._of_s3(key) if key.startswith(PREFIX) else self._of_request(key)
         return (found,) if isinstance(found, str) else found
 
-    def _of_caller(self, key: str) -> str | Found:
-        principal, request = self.principal, self.request
+    def _of_request(self, key: str) -> str | Found:
+        request = self.request
         match key:
             case "aws:currenttime":
                 return _iso(self.now_seconds)
@@ -74,6 +115,17 @@ class ConditionValues:
             case "aws:securetransport":
                 secure = self.origin.secure
                 return Doubt.UNKNOWN if secure is None else str(secure).lower()
+            case "aws:requestedregion":
+                if self.bucket is not None:
+                    return self.bucket.region
+                return Doubt.UNKNOWN if self.settings is None else self.settings.region
+            case "aws:resourceaccount":
+                return self._of_caller("aws:principalaccount") if self.bucket is None else self.bucket.tenant_name
+        return self._of_caller(key)
+
+    def _of_caller(self, key: str) -> str | Found:
+        principal = self.principal
+        match key:
             case "aws:principaltype":
                 return _type_of(principal)
             case "aws:userid":
@@ -88,8 +140,10 @@ class ConditionValues:
                 return None if session is None else session.source_identity or None
             case "aws:principalaccount":
                 return None if principal is None else principal.tenant_name
-            case "aws:sourceaccount" | "aws:sourcearn":
-                return None  # only what the store does for a bucket has a source
+            case "aws:principalisawsservice" | "aws:viaawsservice":
+                return None if principal is None else "false"
+            case "aws:multifactorauthpresent":  # As on AWS, only temporary credentials have this key.
+                return None if principal is None or principal.session is None else "false"
             case "aws:principalarn":
                 return None if principal is None else principal_arn(principal)
             case "sts:authentication":  # Ceph's: whether the credential is a temporary one
@@ -97,7 +151,79 @@ class ConditionValues:
         name, _, tag = key.partition("/")
         if name == PRINCIPAL_TAG and principal is not None:
             return principal.tags.get(tag)
-        return None  # policies of identities may ask for anything
+        return None
+
+    def _of_s3(self, key: str) -> str | Found:
+        match key:
+            case "s3:resourceaccount":
+                return self._of_request("aws:resourceaccount")
+            case "s3:tlsversion":
+                if self.origin.secure is False:
+                    return None
+                return self.settings.proxy_tls_version if self.origin.secure and self.settings else Doubt.UNKNOWN
+            case "s3:objectcreationoperation":
+                return str(self.operation not in _PREPARES_OBJECT).lower()
+            case "s3:if-match" | "s3:if-none-match":
+                return self._of_precondition(IF_MATCH if key == "s3:if-match" else IF_NONE_MATCH)
+        if key in _OF_SIGNATURE:
+            return self._of_signature(key)
+        if key.startswith(_OF_LOCK):
+            return self._of_lock(key.removeprefix(_OF_LOCK))
+        return self._of_object(key) if key.partition("/")[0] in _EVALUATED else None
+
+    def _of_signature(self, key: str) -> str | Found:
+        signature = self.request.signature
+        if signature is None:  # The native API sends its token in a header, and signs nothing.
+            return IN_HEADER if key == "s3:authtype" and self.principal is not None else None
+        match key:
+            case "s3:authtype":
+                return signature.auth_type
+            case "s3:signatureversion":
+                return signature.version
+            case "s3:signatureage":
+                if signature.auth_type == IN_HEADER:
+                    return None
+                age = signature.age_seconds
+                return Doubt.UNKNOWN if age is None else str(max(0, round(age * 1000)))
+        declared = signature.payload_hash.decode("latin-1") or self.request.header(b"x-amz-content-sha256")
+        return declared or PayloadKind.UNSIGNED.value
+
+    def _of_precondition(self, header: bytes) -> str | Found:
+        """A header counts only where the operation enforces it, so that sending it cannot get around a policy."""
+        if self.operation in _PREPARES_OBJECT:
+            return Doubt.SETTLED
+        if self.operation == "DeleteObjects":
+            return self.known.if_match
+        text = self.request.header(header)
+        etags = parse_etags(text) if text else ()
+        if len(etags) != 1:
+            return None
+        if self.operation == "DeleteObject":
+            return etags[0]
+        if self.operation not in _HONOURS_PRECONDITIONS or "s3:PutObject" not in self.actions:
+            return None
+        # Unlike AWS we also serve `If-Match: *` and `If-None-Match: ETAG`, but both allow a blind overwrite.
+        return etags[0] if (etags[0] == "*") == (header == IF_NONE_MATCH) else None
+
+    def _of_lock(self, name: str) -> str | Found:
+        lock, headers = self.known.lock, self.request.headers
+        if lock is None:
+            if self.operation in _CONTINUES_UPLOAD or self.operation in _LOCK_IN_BODY:
+                return Doubt.SETTLED
+            if self.operation not in _LOCK_IN_HEADERS:
+                return None
+            lock = Lock(parse_retention_headers(headers, None), parse_hold_header(headers))
+        retention = lock.retention
+        match name:
+            case "legal-hold" if lock.legal_hold is not None:
+                return "ON" if lock.legal_hold else "OFF"
+            case "mode" if retention is not None:
+                return str(retention.mode)
+            case "retain-until-date" if retention is not None:
+                return retention.until.isoformat()
+            case "remaining-retention-days" if retention is not None:
+                return str(math.ceil((retention.until.timestamp() - self.now_seconds) / _DAY_SECONDS))
+        return None
 
     def _of_object(self, key: str) -> Found:
         name, _, tag = key.partition("/")
@@ -109,13 +235,15 @@ class ConditionValues:
                 found = self.known.prefix
         elif name == "s3:versionid":
             found = self.known.version_id or self.request.query.find("versionId")
-        elif self.continues_upload and name not in _OF_EACH_REQUEST:
+        elif self.operation in _CONTINUES_UPLOAD and name not in _OF_EACH_REQUEST:
             return Doubt.SETTLED
         elif name in (REQUEST_TAG, REQUEST_TAG_KEYS):
             tags = self._request_tags()
             if name == REQUEST_TAG_KEYS:
                 return tuple(tags)
             found = tags.get(tag)
+        elif name == _COPY_SOURCE and self.operation not in _COPIES:
+            return None  # A field of a form can carry this name without copying anything.
         else:
             found = self.request.header(name.removeprefix(PREFIX).encode())
             if name == _COPY_SOURCE and found is not None:
@@ -127,6 +255,14 @@ class ConditionValues:
             return self.known.request_tags
         header = self.request.headers.get(b"x-amz-tagging")
         return parse_tag_header(header) if header else {}
+
+
+def request_values(
+    request: S3Request, principal: Principal | None, settings: GatewaySettings, now_seconds: float
+) -> ConditionValues:
+    """Return the values of a request that is no S3 operation, such as a call to IAM or S3 Vectors."""
+    origin = origin_of(request, settings.trusted_proxies)
+    return ConditionValues(request, principal, origin, now_seconds, settings=settings)
 
 
 def _type_of(principal: Principal | None) -> str:

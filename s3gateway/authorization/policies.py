@@ -43,7 +43,6 @@ _policies: dict[tuple[str, str], Policy] = {}
 _POLICIES_LIMIT: Final = 128
 """Some 300 KB each at the most."""
 _SHORT_POLICY: Final = 2048
-_CONTINUING: Final = frozenset(("UploadPart", "UploadPartCopy", "CompleteMultipartUpload"))
 
 
 def has_rules(bucket: BucketRecord) -> bool:
@@ -169,7 +168,10 @@ class PolicyEvaluator:
             origin_of(request, self._settings.trusted_proxies),
             self._now_seconds,
             known,
-            operation is not None and operation.name in _CONTINUING,
+            self._settings,
+            "" if operation is None else operation.name,
+            actions,
+            bucket,
         )
         own_tenant = principal is not None and (bucket is None or principal.tenant_id == bucket.tenant_id)
         return Question(principal, own_tenant, actions, resource, values)

@@ -7,7 +7,7 @@ Must not know: buckets, operations, bodies.
 from __future__ import annotations
 
 from collections.abc import Iterable, KeysView, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from s3gateway.http.errors import S3Error
 from s3gateway.http.percent import decode_query_component
@@ -68,6 +68,19 @@ def parse_query(raw: bytes, limit: int) -> Query:
     return Query(tuple(pairs))
 
 
+class Signature(NamedTuple):
+    """How a request was authenticated, in the terms of S3's condition keys."""
+
+    auth_type: str
+    """REST-HEADER, REST-QUERY-STRING or POST."""
+    version: str
+    """AWS4-HMAC-SHA256, or AWS for Signature Version 2."""
+    age_seconds: float | None = None
+    """The age when the request arrived. None if it is unknown: URLs and forms of Version 2 have no signing time."""
+    payload_hash: bytes = b""
+    """The value of x-amz-content-sha256 that the signature covers, if any."""
+
+
 class S3Request:
     """One request. `headers`: lower-case name -> raw value; repeated lines are joined by commas, as SigV4 has it."""
 
@@ -83,6 +96,7 @@ class S3Request:
         "relayed",
         "scheme",
         "sent_headers",
+        "signature",
     )
 
     def __init__(
@@ -105,6 +119,8 @@ class S3Request:
         """As they came; `headers` also has what a presigned URL says in its query."""
         self.relayed = False
         """Whether a node of another region has passed it on."""
+        self.signature: Signature | None = None
+        """Set once an S3 signature has been verified."""
         self.client_host = client_host
         self.scheme = scheme
         self.http_version = http_version

@@ -9,15 +9,13 @@ import hashlib
 import logging
 from typing import Final
 
-from dataplane.contracts import Principal
 from dataplane.errors import DomainError, Unavailable
 from dataplane.ports import AccountCall, Accounts
 from s3gateway.admission.inflight import Flight
 from s3gateway.admission.whole_body import read_whole
 from s3gateway.auth.authenticate import Authenticator
-from s3gateway.authorization.condition_values import ConditionValues
+from s3gateway.authorization.condition_values import request_values
 from s3gateway.authorization.context import RequestContext
-from s3gateway.http.client_address import origin_of
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
 from s3gateway.http.stream import RequestStream
@@ -61,7 +59,7 @@ class AccountAdapter:
             principal = context.principal = await self._authenticator.authenticate_call(
                 context.request, now_seconds, service, payload_hash
             )
-            values = self._values(context, principal, now_seconds)
+            values = request_values(context.request, principal, self._settings, now_seconds)
             call = AccountCall(service, parameters, principal, values, now_seconds, context.request_id)
             result = await self._accounts.answer(call)
             document = result_document(service, parameters["Action"], result, context.request_id)
@@ -72,7 +70,3 @@ class AccountAdapter:
             code, status, message = refusal(error, service)
             document = error_document(service, code, message, status, context.request_id)
             return Response(status, [(b"content-type", b"text/xml")], document)
-
-    def _values(self, context: RequestContext, principal: Principal | None, now_seconds: float) -> ConditionValues:
-        request = context.request
-        return ConditionValues(request, principal, origin_of(request, self._settings.trusted_proxies), now_seconds)

@@ -109,6 +109,8 @@ def _write_outcomes(
 
 def _deletion(call: Call, item: DeleteItem) -> Access:
     key = check_key(item.key)
+    etag = item.conditions.if_match
     if item.version_id is None:
-        return Access(OBJECT_DELETE, ("s3:DeleteObject",), call.bucket, key)
-    return Access(OBJECT_DELETE, ("s3:DeleteObjectVersion",), call.bucket, key, Known(item.version_id or "null"))
+        return Access(OBJECT_DELETE, ("s3:DeleteObject",), call.bucket, key, Known(if_match=etag))
+    known = Known(item.version_id or "null", if_match=etag)
+    return Access(OBJECT_DELETE, ("s3:DeleteObjectVersion",), call.bucket, key, known)

@@ -9,6 +9,8 @@ from datetime import UTC, datetime
 
 from dataplane.access.actions import OBJECT_BYPASS_GOVERNANCE
 from dataplane.contracts import ObjectVersion
+from s3gateway.authorization.condition_values import Known, Lock
+from s3gateway.authorization.policy_actions import asked_actions
 from s3gateway.authorization.stages import Access
 from s3gateway.http.errors import S3Error, no_object_lock
 from s3gateway.http.response import Response, xml_response
@@ -41,6 +43,7 @@ async def get_object_retention(call: Call) -> Response:
 async def put_object_retention(call: Call) -> Response:
     """PutObjectRetention: prolongs; with the bypass it also shortens GOVERNANCE, changes its mode or takes it off."""
     retention = parse_retention(await call.xml_body(), datetime.now(UTC))
+    await _require_lock(call, Lock(retention))
     await call.objects.put_retention(
         call.bucket, call.key, call.version_id, retention, bypass_governance=bypasses_governance(call, call.key)
     )
@@ -58,6 +61,7 @@ async def get_object_legal_hold(call: Call) -> Response:
 async def put_object_legal_hold(call: Call) -> Response:
     """PutObjectLegalHold."""
     on = parse_legal_hold(await call.xml_body())
+    await _require_lock(call, Lock(legal_hold=on))
     await call.objects.put_legal_hold(call.bucket, call.key, call.version_id, on=on)
     return Response(200)
 
@@ -78,6 +82,15 @@ async def put_object_lock_configuration(call: Call) -> Response:
     if not call.bucket.object_lock:
         await call.directory.enable_object_lock(call.bucket, actor=call.actor)
     return Response(200)
+
+
+async def _require_lock(call: Call, lock: Lock) -> None:
+    """Decide the request again with the lock from its body, which the first decision had to leave open."""
+    operation = call.context.operation
+    assert operation is not None, "it was found before its handler"
+    if call.authorization.evaluates_policies:
+        actions = asked_actions(operation, call.request)
+        await call.authorization.require(Access(operation.action, actions, call.bucket, call.key, Known(lock=lock)))
 
 
 async def _locked_version(call: Call) -> ObjectVersion:

@@ -20,9 +20,10 @@ from control.admin.identity.fields import (
     policy_value,
 )
 from control.admin.identity.policies import document_field, readable
+from control.admin.identity.policy_warnings import PolicyWarnings
 from control.deployment import installed
 from control.models import App, IamGroup, IamRole, OpenIdProvider
-from control.services.iam import groups, roles
+from control.services.iam import groups, policy_problems, roles
 from control.services.origin import Origin
 from dataplane.access.policy.principals import ROOT_APP
 
@@ -149,7 +150,8 @@ class RoleChangeForm(ServiceForm):
 
 
 @admin.register(IamRole)
-class IamRoleAdmin(OwnerAdmin):
+class IamRoleAdmin(PolicyWarnings, OwnerAdmin):
+    find_problems = policy_problems.of_trust_policies
     list_display = ("name", "tenant", "path", "created_at")
     list_filter = ("tenant",)
     list_select_related = ("tenant",)

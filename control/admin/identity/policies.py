@@ -15,9 +15,10 @@ from unfold.widgets import UnfoldAdminSelectWidget, UnfoldAdminTextareaWidget, U
 
 from control.admin.base import ConsoleAdmin, ServiceForm, counted, rows_of
 from control.admin.identity.fields import owner_named, owner_value
+from control.admin.identity.policy_warnings import PolicyWarnings
 from control.admin.tenancy import tenant_of
 from control.models import IamInlinePolicy, IamPolicy, IamPolicyVersion
-from control.services.iam import managed, owned
+from control.services.iam import managed, owned, policy_problems
 from control.services.iam.scope import Owner
 from control.services.origin import Origin
 
@@ -93,7 +94,8 @@ class PolicyChangeForm(ServiceForm):
 
 
 @admin.register(IamPolicy)
-class IamPolicyAdmin(ConsoleAdmin):
+class IamPolicyAdmin(PolicyWarnings):
+    find_problems = policy_problems.of_managed_policies
     list_display = ("name", "tenant", "path", "updated_at")
     list_filter = ("tenant",)
     list_select_related = ("tenant",)
@@ -193,7 +195,8 @@ class InlinePolicyChangeForm(ServiceForm):
 
 
 @admin.register(IamInlinePolicy)
-class IamInlinePolicyAdmin(ConsoleAdmin):
+class IamInlinePolicyAdmin(PolicyWarnings):
+    find_problems = policy_problems.of_inline_policies
     list_display = ("name", "owner")
     list_select_related = ("app__tenant", "group__tenant", "role__tenant")
     search_fields = ("name", "app__name", "group__name", "role__name")

@@ -95,7 +95,9 @@ def add_version(policy: IamPolicy, text: str, *, as_default: bool, origin: Origi
 def set_default(policy: IamPolicy, number: int, *, origin: Origin) -> None:
     with transaction.atomic():
         row = _locked(policy)
-        before, row.default_version = row.default_version, version(row, number).number
+        chosen = version(row, number)
+        parse_identity_policy(chosen.text)
+        before, row.default_version = row.default_version, chosen.number
         _save(row)
         scope.record(origin, "iam_policy.set_default", row, before={"version": before}, after={"version": number})
 

@@ -1,6 +1,7 @@
 """The words of bucket policies: S3's actions with what they apply to, and the condition keys that are served. Pure.
 
-Source: https://docs.aws.amazon.com/service-authorization/latest/reference/list_amazons3.html.
+Sources: https://docs.aws.amazon.com/service-authorization/latest/reference/list_amazons3.html and
+https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_condition-keys.html.
 """
 
 from __future__ import annotations
@@ -73,7 +74,9 @@ def _actions(names: str) -> frozenset[str]:
     return frozenset(PREFIX + name for name in names.split())
 
 
-_ALL: Final = frozenset(ACTIONS)
+_ALL: Final = frozenset((*ACTIONS, "s3:ListAllMyBuckets"))
+_IAM_AND_STS: Final[frozenset[str]] = frozenset()
+_RETAINING: Final = _actions("PutObject PutObjectRetention")
 _LISTING: Final = _actions("ListBucket ListBucketVersions")
 _VERSIONS: Final = frozenset(name for name in ACTIONS if "ObjectVersion" in name)
 _WRITING: Final = _actions("PutObject")
@@ -89,16 +92,30 @@ EXISTING_TAG: Final = "s3:existingobjecttag"
 REQUEST_TAG: Final = "s3:requestobjecttag"
 REQUEST_TAG_KEYS: Final = "s3:requestobjecttagkeys"
 PRINCIPAL_TAG: Final = "aws:principaltag"
-WITH_TAG: Final = (EXISTING_TAG, REQUEST_TAG, PRINCIPAL_TAG)
+WITH_TAG: Final = (
+    EXISTING_TAG,
+    REQUEST_TAG,
+    PRINCIPAL_TAG,
+    "aws:requesttag",
+    "aws:resourcetag",
+    "iam:resourcetag",
+    "s3:accesspointtag",
+)
 
-KEYS_AS_WRITTEN: Final[Mapping[str, frozenset[str]]] = {
+EVALUATED_KEYS: Final[Mapping[str, frozenset[str]]] = {
     "aws:CurrentTime": _ALL,
     "aws:EpochTime": _ALL,
+    "aws:MultiFactorAuthPresent": _ALL,
     "aws:PrincipalAccount": _ALL,
     "aws:PrincipalArn": _ALL,
+    "aws:PrincipalIsAWSService": _ALL,
+    "aws:PrincipalServiceName": _ALL,
+    "aws:PrincipalServiceNamesList": _ALL,
     "aws:PrincipalTag": _ALL,
     "aws:PrincipalType": _ALL,
     "aws:Referer": _ALL,
+    "aws:RequestedRegion": _ALL,
+    "aws:ResourceAccount": _ALL,
     "aws:SecureTransport": _ALL,
     "aws:SourceAccount": _ALL,
     "aws:SourceArn": _ALL,
@@ -108,6 +125,20 @@ KEYS_AS_WRITTEN: Final[Mapping[str, frozenset[str]]] = {
     "aws:UserAgent": _ALL,
     "aws:userid": _ALL,
     "aws:username": _ALL,
+    "aws:ViaAWSService": _ALL,
+    "s3:authType": _ALL,
+    "s3:ResourceAccount": _ALL,
+    "s3:signatureAge": _ALL,
+    "s3:signatureversion": _ALL,
+    "s3:TlsVersion": _ALL,
+    "s3:x-amz-content-sha256": _ALL,
+    "s3:if-match": _actions("PutObject DeleteObject DeleteObjectVersion"),
+    "s3:if-none-match": _WRITING,
+    "s3:ObjectCreationOperation": _WRITING,
+    "s3:object-lock-legal-hold": _actions("PutObject PutObjectLegalHold"),
+    "s3:object-lock-mode": _RETAINING,
+    "s3:object-lock-remaining-retention-days": _RETAINING,
+    "s3:object-lock-retain-until-date": _RETAINING,
     "s3:delimiter": _LISTING,
     "s3:max-keys": _LISTING,
     "s3:prefix": _LISTING,
@@ -123,13 +154,40 @@ KEYS_AS_WRITTEN: Final[Mapping[str, frozenset[str]]] = {
     "s3:x-amz-grant-write-acp": _WITH_ACL,
     "s3:x-amz-copy-source": _WRITING,
     "s3:x-amz-metadata-directive": _WRITING,
+    "s3:x-amz-object-ownership": _actions("CreateBucket"),
     "s3:x-amz-server-side-encryption": _WRITING,
     "s3:x-amz-server-side-encryption-aws-kms-key-id": _WRITING,
     "s3:x-amz-server-side-encryption-customer-algorithm": _WRITING,
     "s3:x-amz-storage-class": _WRITING,
     "s3:x-amz-website-redirect-location": _WRITING,
+    "aws:RequestTag": _IAM_AND_STS,
+    "aws:ResourceTag": _IAM_AND_STS,
+    "aws:TagKeys": _IAM_AND_STS,
+    "iam:PermissionsBoundary": _IAM_AND_STS,
+    "iam:PolicyARN": _IAM_AND_STS,
+    "iam:ResourceTag": _IAM_AND_STS,
+    "sts:authentication": _IAM_AND_STS,
+    "sts:ExternalId": _IAM_AND_STS,
+    "sts:RoleSessionName": _IAM_AND_STS,
+    "sts:SourceIdentity": _IAM_AND_STS,
+    "sts:TransitiveTagKeys": _IAM_AND_STS,
 }
-"""Condition key -> the actions whose requests can have it. The tag keys are followed by `/name`."""
+"""Condition key -> the S3 actions whose requests can have it. The tag keys are followed by `/name`."""
+
+ABSENT_KEYS: Final = (
+    "aws:AssumedRoot", "aws:CalledVia", "aws:CalledViaFirst", "aws:CalledViaLast", "aws:ChatbotSourceArn",
+    "aws:Ec2InstanceSourcePrivateIPv4", "aws:Ec2InstanceSourceVpc", "aws:MultiFactorAuthAge", "aws:PrincipalOrgID",
+    "aws:PrincipalOrgPaths", "aws:ResourceOrgID", "aws:ResourceOrgPaths", "aws:SourceOrgID", "aws:SourceOrgPaths",
+    "aws:SourceOwner", "aws:SourceVpc", "aws:SourceVpcArn", "aws:SourceVpce", "aws:VpceAccount", "aws:VpceOrgID",
+    "aws:VpceOrgPaths", "aws:VpcSourceIp", "iam:AssociatedResourceArn", "iam:AWSServiceName",
+    "iam:OrganizationsPolicyId", "iam:PassedToService", "s3:AccessGrantsInstanceArn", "s3:AccessPointNetworkOrigin",
+    "s3:AccessPointTag", "s3:DataAccessPointAccount", "s3:DataAccessPointArn", "s3:ExistingJobOperation",
+    "s3:ExistingJobPriority", "s3:JobSuspendedCause", "s3:RequestJobOperation", "s3:RequestJobPriority",
+    "sts:AWSServiceName", "sts:RequestContextProviders", "sts:TaskPolicyArn",
+)  # fmt: skip
+"""Keys about things that do not exist here, such as VPCs and organizations. As on AWS without them, they are absent."""
+
+KEYS_AS_WRITTEN: Final[Mapping[str, frozenset[str]]] = {**EVALUATED_KEYS, **dict.fromkeys(ABSENT_KEYS, _ALL)}
 
 CONDITION_KEYS: Final[Mapping[str, frozenset[str]]] = {key.lower(): found for key, found in KEYS_AS_WRITTEN.items()}
 """The same by `normal_key`."""
@@ -141,8 +199,13 @@ VARIABLES: Final = frozenset(
         "aws:principalaccount",
         "aws:principalarn",
         PRINCIPAL_TAG,
+        "aws:principalorgid",
         "aws:principaltype",
         "aws:referer",
+        "aws:requestedregion",
+        "aws:resourceaccount",
+        "aws:resourceorgid",
+        "aws:sourceidentity",
         "aws:userid",
         "aws:useragent",
         "aws:username",

@@ -15,7 +15,7 @@ from functools import partial
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Any, Final
 
-from dataplane.access.policy.catalogue import actions_with
+from dataplane.access.policy.catalogue import actions_with, normal_key
 from dataplane.access.policy.patterns import Doubt, Pattern, Values
 from dataplane.errors import MalformedPolicy
 
@@ -58,6 +58,8 @@ class Condition:
     """Those of S3 whose requests can have the key; for others it is missing."""
     quantifier: Quantifier | None = None
     if_exists: bool = False
+    written_key: str = ""
+    """The key as the policy spells it, for messages."""
 
     def concerns(self, action: str) -> bool:
         return action in self.actions or not self.key.startswith("s3:")
@@ -79,16 +81,10 @@ class Condition:
         return all(outcomes) if every else any(outcomes)
 
 
-def parse_condition(operator_text: str, key: str, given: Any, *, any_key: bool = False) -> Condition:
-    """Raises `MalformedPolicy`. `key` as `normal_key` writes it.
-
-    `any_key`: also one of another service, or of nobody; no request has it.
-    """
-    actions = actions_with(key)
-    if actions is None:
-        if not any_key:
-            raise MalformedPolicy("Policy has an invalid condition key")
-        actions = frozenset()
+def parse_condition(operator_text: str, written_key: str, given: Any) -> Condition:
+    """Raises `MalformedPolicy`. Any key is accepted here; `key_support.py` finds those that cannot be evaluated."""
+    key = normal_key(written_key)
+    actions = actions_with(key) or frozenset()
     name, quantifier = operator_text, None
     for candidate in Quantifier:
         if name.startswith(candidate.value):
@@ -102,7 +98,7 @@ def parse_condition(operator_text: str, key: str, given: Any, *, any_key: bool =
         raise MalformedPolicy(f"Condition {operator_text} of {key[:100]} has no values")
     parse = OPERATORS[name].parse
     wanted = tuple(_parsed(parse, name, value) for value in listed)
-    return Condition(name, key, wanted, actions, quantifier, if_exists)
+    return Condition(name, key, wanted, actions, quantifier, if_exists, written_key)
 
 
 def _parsed(parse: Callable[[str], Any], name: str, value: Any) -> Any:

@@ -14,9 +14,9 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any, Final
 
-from dataplane.access.policy.catalogue import normal_key
 from dataplane.access.policy.conditions import Condition, Effect, parse_condition
 from dataplane.access.policy.document import DENIES_ALL, Policy, Question, Statement
+from dataplane.access.policy.key_support import require_supported, unsupported_keys
 from dataplane.access.policy.parse import load_document
 from dataplane.access.policy.patterns import Pattern
 from dataplane.access.policy.principals import EVERYONE, parse_principals
@@ -32,6 +32,8 @@ _VERSIONS: Final = ("2012-10-17", "2008-10-17")
 _SID: Final = re.compile(r"[A-Za-z0-9]*")
 _ACTION: Final = re.compile(r"\*|[A-Za-z0-9-]+:[A-Za-z0-9*?_-]+")
 _RESOURCE: Final = re.compile(r"\*|arn:[^:]*:[^:]*:[^:]*:[^:]*:.+", re.DOTALL)
+_WITHOUT_RESOURCE: Final = ("admin:", "kms:")
+"""MinIO's statements about these actions have no resource. They have no effect here."""
 _FIELDS: Final = frozenset(("Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"))
 _TRUST_FIELDS: Final = frozenset(("Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Condition"))
 
@@ -78,16 +80,18 @@ def united(policies: Iterable[Policy]) -> Policy:
     return Policy(tuple(statement for policy in policies for statement in policy.statements), is_public=False)
 
 
-def parse_identity_policy(text: str) -> Policy:
-    """Raises `MalformedPolicy`."""
+def parse_identity_policy(text: str, *, stored: bool = False) -> Policy:
+    """Raises `MalformedPolicy`, also for a condition key that cannot be evaluated unless the policy is `stored`."""
     statements = tuple(_identity_statement(item) for item in _statements(text, _FIELDS))
+    if not stored:
+        require_supported(statements)
     return Policy(statements, is_public=False)
 
 
-def parse_service_policy(text: str, service: str) -> Policy:
+def parse_service_policy(text: str, service: str, *, stored: bool = True) -> Policy:
     """Of a resource of another service than S3 (`s3vectors`), which its own tenant's callers are judged by.
 
-    Raises `MalformedPolicy`.
+    Raises as `parse_identity_policy` does.
     """
     statements = []
     for item in _statements(text, _FIELDS | _TRUST_FIELDS):
@@ -96,6 +100,8 @@ def parse_service_policy(text: str, service: str) -> Policy:
             if not name.lower().startswith(f"{service}:"):
                 raise MalformedPolicy(f"Action {name[:100]} does not begin with {service}:")
         statements.append(replace(_identity_statement(item), **_principals(item)))
+    if not stored:
+        require_supported(statements)
     return Policy(tuple(statements), is_public=False)
 
 
@@ -107,11 +113,13 @@ def _principals(item: dict[str, Any]) -> dict[str, Any]:
     return {"principals": principals, "but_principals": but_principals}
 
 
-def parse_trust_policy(text: str, *, accountless: bool = False) -> Policy:
-    """Who may assume a role. `accountless`: as for `parse_policy`. Raises `MalformedPolicy`."""
+def parse_trust_policy(text: str, *, accountless: bool = False, stored: bool = False) -> Policy:
+    """Who may assume a role. `accountless`: as for `parse_policy`. Raises as `parse_identity_policy` does."""
     statements = tuple(_trust_statement(item) for item in _statements(text, _TRUST_FIELDS))
     if not accountless and any(statement.principals.accountless for statement in statements):
         raise MalformedPolicy("Invalid principal in policy")
+    if not stored:
+        require_supported(statements, trust=True)
     return Policy(statements, is_public=False)
 
 
@@ -119,10 +127,27 @@ def parse_trust_policy(text: str, *, accountless: bool = False) -> Policy:
 def read_stored(text: str) -> Policy:
     """Of an identity, checked when it was stored. One that an older version cannot read denies everything."""
     try:
-        return parse_identity_policy(text)
+        return warned(parse_identity_policy(text, stored=True))
     except MalformedPolicy as error:
         logger.error("A stored policy cannot be read, so it denies everything: %s", error)
         return DENIES_ALL
+
+
+@lru_cache(maxsize=256)
+def read_stored_trust(text: str, *, accountless: bool) -> Policy:
+    """Return a role's stored trust policy. Raises `MalformedPolicy`."""
+    return warned(parse_trust_policy(text, accountless=accountless, stored=True), trust=True)
+
+
+def warned(policy: Policy, *, trust: bool = False) -> Policy:
+    """Return a stored policy, and log a warning if it has a condition key that cannot be evaluated."""
+    if found := next(unsupported_keys(policy.statements, trust=trust), None):
+        logger.warning(
+            "A stored policy may not %s what it says: the condition key %s `anvil policy check` lists such policies.",
+            found.effect.value.lower(),
+            found,
+        )
+    return policy
 
 
 def _statements(text: str, fields: frozenset[str]) -> list[dict[str, Any]]:
@@ -158,6 +183,11 @@ def _statements(text: str, fields: frozenset[str]) -> list[dict[str, Any]]:
 
 
 def _identity_statement(item: dict[str, Any]) -> Statement:
+    lacks_resource = "Action" in item and "Resource" not in item and "NotResource" not in item
+    if lacks_resource and all(
+        name.lower().startswith(_WITHOUT_RESOURCE) for name in _texts(item, "Action", "actions")[0]
+    ):
+        item = {**item, "Resource": "*"}
     names, but_resources = _texts(item, "Resource", "resources")
     for name in names:
         if _RESOURCE.fullmatch(name) is None:
@@ -214,7 +244,7 @@ def _conditions(item: dict[str, Any]) -> tuple[Condition, ...]:
     if not isinstance(given, dict) or not all(isinstance(keys, dict) and keys for keys in given.values()):
         raise MalformedPolicy("Syntax errors in policy.")
     return tuple(
-        parse_condition(operator_name, normal_key(name), values, any_key=True)
+        parse_condition(operator_name, name, values)
         for operator_name, keys in given.items()
         for name, values in keys.items()
     )

@@ -11,9 +11,10 @@ from collections.abc import Iterable
 from functools import lru_cache
 from typing import Any, Final, NoReturn
 
-from dataplane.access.policy.catalogue import ACTIONS, Target, normal_key
+from dataplane.access.policy.catalogue import ACTIONS, Target
 from dataplane.access.policy.conditions import Condition, Effect, parse_condition
 from dataplane.access.policy.document import ARN_PREFIX, Policy, Statement
+from dataplane.access.policy.key_support import require_supported
 from dataplane.access.policy.patterns import Pattern
 from dataplane.access.policy.principals import Principals, parse_principals
 from dataplane.access.policy.publicity import is_public
@@ -64,7 +65,12 @@ def parse_policy(text: str, bucket: str, *, accountless: bool = False) -> Policy
     listed = document["Statement"]
     if not listed:
         raise MalformedPolicy("Could not parse the policy: Statement is empty!")
-    statements = tuple(_statement(item, bucket) for item in (listed if isinstance(listed, list) else [listed]))
+    parsed = [_statement(item, bucket) for item in (listed if isinstance(listed, list) else [listed])]
+    statements = tuple(statement for statement, _ in parsed)
+    require_supported(statements)
+    for statement, meant in parsed:
+        if not all(names & condition.actions for condition in statement.conditions for names in meant):
+            raise MalformedPolicy("Conditions do not apply to combination of actions and resources in statement")
     if not accountless and any(statement.principals.accountless for statement in statements):
         raise MalformedPolicy("Invalid principal in policy")
     return Policy(statements, is_public(statements))
@@ -113,7 +119,8 @@ def _check_fields(document: Any, known: frozenset[str]) -> None:
             raise MalformedPolicy(f"Unknown field {name[:100]}")
 
 
-def _statement(item: Any, bucket: str) -> Statement:
+def _statement(item: Any, bucket: str) -> tuple[Statement, list[frozenset[str]]]:
+    """Return the statement and, for each name under `Action`, the actions that it stands for."""
     _check_fields(item, _STATEMENT_FIELDS)
     if not isinstance(item.get("Sid", ""), str):
         raise MalformedPolicy("Invalid policy syntax.")
@@ -136,8 +143,11 @@ def _statement(item: Any, bucket: str) -> Statement:
     meant = [frozenset(name for name in names if ACTIONS[name] in targets) for names in meant]
     if not all(meant):
         raise MalformedPolicy("Action does not apply to any resource(s) in statement")
-    conditions = tuple(_conditions(item.get("Condition", {}), meant))
-    return Statement(effect, principals, but_principals, actions, but_actions, resources, but_resources, conditions)
+    conditions = tuple(_conditions(item.get("Condition", {})))
+    statement = Statement(
+        effect, principals, but_principals, actions, but_actions, resources, but_resources, conditions
+    )
+    return statement, meant
 
 
 def _principals(item: dict[str, Any], effect: Effect) -> tuple[Principals, bool]:
@@ -203,15 +213,11 @@ def _targets(resources: Iterable[Pattern], bucket: str, *, all_but: bool) -> fro
     return frozenset(targets)
 
 
-def _conditions(given: Any, meant: list[frozenset[str]]) -> Iterable[Condition]:
-    """`meant`: for each name under `Action` the actions that it stands for."""
+def _conditions(given: Any) -> Iterable[Condition]:
     if not isinstance(given, dict):
         raise MalformedPolicy("Invalid policy syntax.")
     for operator_name, keys in given.items():
         if not isinstance(keys, dict) or not keys:
             raise MalformedPolicy("Invalid policy syntax.")
         for name, values in keys.items():
-            condition = parse_condition(operator_name, normal_key(name), values)
-            if not all(names & condition.actions for names in meant):
-                raise MalformedPolicy("Conditions do not apply to combination of actions and resources in statement")
-            yield condition
+            yield parse_condition(operator_name, name, values)

@@ -19,8 +19,8 @@ from dataplane.errors import MalformedPolicy
 class Doubt(enum.Enum):
     """What a request may say of a condition key instead of values."""
 
-    SETTLED = "decided when the upload began"
-    """Its parts come without the headers that were judged then: these conditions neither deny nor stop them."""
+    SETTLED = "decided in another step"
+    """The condition neither denies nor stops this step, such as a part of an upload that was judged when it began."""
     UNKNOWN = "cannot be known"
     """Then nothing is allowed because of it, and everything denied."""
 

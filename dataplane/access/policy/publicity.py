@@ -18,9 +18,11 @@ _WIDEST_IPV4: Final = 8
 _WIDEST_IPV6: Final = 32
 """Prefixes shorter than these are as good as everybody, S3 says."""
 _PRIVATE: Final = tuple(IPv4Network(text) for text in ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"))
-_IDENTITIES: Final = frozenset(
-    ("aws:userid", "aws:principalarn", "aws:principalaccount", "s3:x-amz-server-side-encryption-aws-kms-key-id")
-)
+_IDENTITIES: Final = frozenset((
+    "aws:userid", "aws:principalarn", "aws:principalaccount", "aws:principalorgid", "aws:sourcevpc", "aws:sourcevpce",
+    "aws:sourceowner", "s3:dataaccesspointaccount", "s3:dataaccesspointarn",
+    "s3:x-amz-server-side-encryption-aws-kms-key-id",
+))  # fmt: skip
 _FIXING: Final = frozenset(("StringEquals", "StringLike", "StringEqualsIgnoreCase", "ArnEquals", "ArnLike"))
 
 

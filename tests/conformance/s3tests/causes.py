@@ -27,7 +27,7 @@ _SSE_S3_ANYWAY = "No default encryption. AWS: every bucket has SSE-S3."
 _BOTH_SIDES = "A trust policy suffices for a role of another account. AWS: the user also needs `sts:AssumeRole`."
 _PRINCIPAL_OF_A_ROLE = "A `Principal` in a role's permissions. AWS: 400 `MalformedPolicyDocument`."
 _TO_A_USER = "ACLs for a single user, which only Ceph has."
-_RESOURCE_TAG = "The condition key `s3:ResourceTag` for tags of a bucket, which only Ceph has."
+_RESOURCE_TAG = "The condition key `s3:ResourceTag` for tags of a bucket, which only Ceph has. Here it is refused."
 _NO_FALSE_MARKER = "`x-amz-delete-marker: false`, which AWS never sends."
 _BARE_JSON = "Bare values as JSON output. AWS: an object for each record."
 _SUITE_AT_FAULT = "The suite fails before it reads a log."
@@ -133,6 +133,8 @@ REMARKS: dict[str, str] = {
         "`aws:TagKeys` has the caller's tags in a request without tags."
     ),
     "test_assume_role_with_web_identity_resource_tag": _RESOURCE_TAG,
+    "test_assume_role_with_web_identity_resource_tag_deny": _RESOURCE_TAG,
+    "test_assume_role_with_web_identity_wrong_resource_tag_deny": _RESOURCE_TAG,
     "test_assume_role_with_web_identity_resource_tag_princ_tag": _RESOURCE_TAG,
     "test_assume_role_with_web_identity_resource_tag_copy_obj": _RESOURCE_TAG,
     "test_assume_role_with_web_identity_role_resource_tag": _RESOURCE_TAG,

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import io
 import json
 from typing import Any
 from urllib.parse import urlencode
 
 import pytest
+from django.core.management import call_command
+from django.core.management.base import CommandError
 from django.test import Client
 from django.urls import reverse
 
 from control.models import App, AuditEntry, IamGroup, IamInlinePolicy, IamPolicy, IamRole
 from control.services.accounts import apps, tenants
+from dataplane.metadata.models import VectorBucketRow
 from tests.support.console import KEY_RING, ORIGIN
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
@@ -139,3 +143,39 @@ def test_access_check_names_what_decides(client: Client, viewer_client: Client, 
     assert not app.inline_policies.exists()
     for wrong in ({"who": "app acme/nobody"}, {"action": "s3:Fly"}, {"policy": "{"}):
         assert 'role="alert"' in client.post(page("access_check"), {**asked, **wrong}).content.decode()
+
+
+def test_stored_policies_with_unsupported_keys_are_reported(client: Client, app: App, policy: IamPolicy) -> None:
+    call_command("policies_check", stdout=io.StringIO())
+    condition = {"Condition": {"StringEquals": {"s3:<b>old</b>": "x"}}}
+    denial = json.dumps({"Statement": {"Effect": "Deny", "Action": "s3:*", "Resource": "*", **condition}})
+    trust = json.dumps({"Statement": {**json.loads(TRUST)["Statement"][0], **condition}})
+    of_vectors = {"Effect": "Deny", "Principal": "*", "Action": "s3vectors:*", "Resource": "*", **condition}
+    policy.versions.update(text=denial)
+    rows = {
+        "iampolicy": policy,
+        "iaminlinepolicy": IamInlinePolicy.objects.create(app=app, name="own", text=denial),
+        "iamrole": IamRole.objects.create(tenant=app.tenant, name="reader", trust_policy=trust),
+    }
+    VectorBucketRow.objects.create(
+        tenant_id=app.tenant_id, name="vectors", policy=json.dumps({"Statement": of_vectors})
+    )
+    for model, row in rows.items():
+        for url in (page(f"{model}_changelist"), page(f"{model}_change", row.pk)):
+            shown = client.get(url).content.decode()
+            assert "does not work as written" in shown
+            assert "<b>old</b>" not in shown
+
+    output = io.StringIO()
+    with pytest.raises(CommandError) as caught:
+        call_command("policies_check", "--format", "json", stdout=output)
+    found = json.loads(output.getvalue())
+    assert caught.value.returncode == 1
+    assert {(each["tenant"], each["key"]) for each in found} == {("acme", "s3:<b>old</b>")}
+    assert [each["policy"] for each in found] == [
+        "policy reads",
+        "inline policy own of the app web",
+        "trust policy of the role reader",
+        "policy of the vector bucket vectors",
+    ]
+    assert "this Deny may not protect anything" in found[0]["problem"]

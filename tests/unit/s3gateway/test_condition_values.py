@@ -20,7 +20,7 @@ HEADERS = {
 }
 REQUEST = S3Request("PUT", b"/b/k", b"prefix=a%2F&delimiter&max-keys=5&versionId=3", HEADERS)
 ANN = Principal(2, "acme", 7, "ann", "AK")
-VALUES = ConditionValues(REQUEST, ANN, Origin("192.0.2.1", True), 1767225600.5)
+VALUES = ConditionValues(REQUEST, ANN, Origin("192.0.2.1", True), 1767225600.5, operation="CopyObject")
 
 
 @pytest.mark.parametrize(
@@ -79,7 +79,22 @@ def test_what_else_is_known() -> None:
 
 
 def test_parts_of_an_upload_were_judged_with_it() -> None:
-    values = ConditionValues(REQUEST, ANN, Origin("192.0.2.1", True), 0.0, continues_upload=True)
+    values = ConditionValues(REQUEST, ANN, Origin("192.0.2.1", True), 0.0, operation="UploadPartCopy")
     assert values("s3:x-amz-acl") is Doubt.SETTLED
     assert values("s3:requestobjecttag/team") is Doubt.SETTLED
     assert values("s3:x-amz-copy-source") == ("photos/a b",)
+
+
+@pytest.mark.parametrize(
+    ("operation", "key", "header", "value"),
+    [
+        ("PostObject", "s3:x-amz-copy-source", b"x-amz-copy-source", b"photos/k"),
+        ("SubmitPersonalDb", "s3:if-none-match", b"if-none-match", b"*"),
+        ("RenameObject", "s3:object-lock-legal-hold", b"x-amz-object-lock-legal-hold", b"ON"),
+    ],
+)
+def test_a_header_counts_only_where_it_has_an_effect(operation: str, key: str, header: bytes, value: bytes) -> None:
+    request = S3Request("PUT", b"/b/k", b"", {header: value})
+    for name, expected in ((operation, None), ("CopyObject", (value.decode(),))):
+        values = ConditionValues(request, ANN, Origin(None, None), 0.0, operation=name, actions=("s3:PutObject",))
+        assert values(key) == expected

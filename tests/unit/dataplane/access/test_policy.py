@@ -98,7 +98,7 @@ WRONG_CONDITION = "Conditions do not apply to combination of actions and resourc
         ({"Condition": {"Bool": []}}, "Invalid policy syntax."),
         ({"Condition": {"StringIs": {"aws:Referer": "a"}}}, "Invalid Condition type : StringIs"),
         ({"Condition": {"NullIfExists": {"aws:Referer": "true"}}}, "Invalid Condition type : NullIfExists"),
-        ({"Condition": {"StringLike": {"aws:SourceVpc": "a"}}}, "Policy has an invalid condition key"),
+        ({"Condition": {"StringLike": {"aws:SourceVpn": "a"}}}, "Policy has an invalid condition key"),
         ({"Condition": {"StringLike": {"s3:ExistingObjectTag": "a"}}}, "Policy has an invalid condition key"),
         ({"Condition": {"StringLike": {"s3:ExistingObjectTag/": "a"}}}, "Policy has an invalid condition key"),
         ({"Condition": {"StringLike": {"s3:prefix/a": "a"}}}, "Policy has an invalid condition key"),
@@ -235,7 +235,10 @@ def test_the_meaning_of_public(public: bool, changes: dict[str, Any]) -> None:
 
 
 def test_the_catalogue_is_consistent() -> None:
-    assert all(key == key.lower() and actions <= set(ACTIONS) and actions for key, actions in CONDITION_KEYS.items())
+    for key, actions in CONDITION_KEYS.items():
+        assert key == key.lower()
+        assert actions <= {*ACTIONS, "s3:ListAllMyBuckets"}
+        assert actions or not key.startswith("s3:")
     assert all(actions_with(f"{key}/a" if key == PRINCIPAL_TAG else key) for key in VARIABLES)
 
 

@@ -1,0 +1,82 @@
+"""The values that a call to IAM or STS has for the condition keys about its parameters and its resource."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from control.iam.call import Call
+from control.iam.providers import provider_of
+from control.iam.subjects import Subject
+from control.models import App, IamPolicy, IamRole, OpenIdProvider
+from dataplane.access.policy.patterns import Doubt, Values
+from dataplane.errors import InvalidArgument, NoSuchResource
+
+Resource = App | IamRole | IamPolicy | OpenIdProvider
+
+_SETS_TAGS: Final = frozenset(
+    (
+        "GetFederationToken",
+        *(
+            f"{verb}{kind}"
+            for verb in ("Create", "Tag")
+            for kind in ("User", "Role", "Policy", "OpenIDConnectProvider")
+        ),
+    )
+)
+_SETS_BOUNDARY: Final = frozenset(
+    ("CreateUser", "CreateRole", "PutUserPermissionsBoundary", "PutRolePermissionsBoundary")
+)
+
+
+def call_values(call: Call, operation: str) -> Values:
+    """Return the call's condition values. A parameter counts only for the operations that use it."""
+
+    def values(key: str) -> tuple[str, ...] | Doubt | None:
+        name, _, tag = key.partition("/")
+        found: str | None
+        match name:
+            case "aws:tagkeys":
+                return tuple(call.texts("TagKeys") if operation.startswith("Untag") else _new_tags(call, operation))
+            case "aws:requesttag":
+                found = _new_tags(call, operation).get(tag)
+            case "aws:resourcetag" | "iam:resourcetag":
+                resource = _resource(call)
+                found = None if resource is None else resource.tags.get(tag)
+            case "iam:policyarn":
+                found = call.find("PolicyArn") if operation.startswith(("Attach", "Detach")) else None
+            case "iam:permissionsboundary":
+                found = call.find("PermissionsBoundary") if operation in _SETS_BOUNDARY else _boundary_arn(call)
+            case _:
+                other: Values = call.values
+                return other(key)
+        return None if found is None else (found,)
+
+    return values
+
+
+def _new_tags(call: Call, operation: str) -> dict[str, str]:
+    return call.tags() if operation in _SETS_TAGS else {}
+
+
+def _boundary_arn(call: Call) -> str | None:
+    resource = _resource(call)
+    boundary = resource.boundary if isinstance(resource, App | IamRole) else None
+    return None if boundary is None else call.arn("policy", boundary)
+
+
+def _resource(call: Call) -> Resource | None:
+    """Return the existing resource that the call is about, if it is of a kind that has tags."""
+    try:
+        match call.subject:
+            case Subject.USER:
+                return call.user_or_caller()
+            case Subject.ROLE:
+                return call.role()
+            case Subject.POLICY:
+                return call.policy()
+            case Subject.PROVIDER:
+                return provider_of(call)
+            case _:
+                return None
+    except (InvalidArgument, NoSuchResource):
+        return None

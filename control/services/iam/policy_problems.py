@@ -1,0 +1,95 @@
+"""Finds stored policies that do not work as written: this version cannot read them, or cannot evaluate a condition."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import NamedTuple
+
+from django.db.models import F, QuerySet
+
+from control.models import BucketDocument, IamInlinePolicy, IamPolicy, IamPolicyVersion, IamRole, Tenant
+from dataplane.access.policy.conditions import Effect
+from dataplane.access.policy.document import Policy
+from dataplane.access.policy.identity import parse_identity_policy, parse_service_policy, parse_trust_policy
+from dataplane.access.policy.key_support import unsupported_keys
+from dataplane.access.policy.parse import parse_policy
+from dataplane.contracts import DocumentKind
+from dataplane.errors import MalformedPolicy
+from dataplane.metadata.models import VectorBucketRow
+
+_ROWS_AT_ONCE = 200
+_CONSEQUENCES = {
+    Effect.DENY: "The key has no value in any request, so this Deny may not protect anything.",
+    Effect.ALLOW: "The key has no value in any request, so this Allow may allow too much or nothing.",
+}
+_parse_identity = partial(parse_identity_policy, stored=True)
+
+
+class PolicyProblem(NamedTuple):
+    tenant: str
+    policy: str
+    """Names the policy within its tenant, for example `trust policy of the role reader`."""
+    key: str
+    """The condition key, or "" if the whole policy cannot be read."""
+    problem: str
+
+
+def all_problems() -> Iterator[PolicyProblem]:
+    """Yield the problems of every policy that is in force. Vector buckets are those of this region."""
+    yield from of_managed_policies(IamPolicy.objects.all())
+    yield from of_inline_policies(IamInlinePolicy.objects.all())
+    yield from of_trust_policies(IamRole.objects.all())
+    yield from _of_buckets()
+    yield from _of_vector_buckets()
+
+
+def of_managed_policies(policies: QuerySet[IamPolicy]) -> Iterator[PolicyProblem]:
+    """Only the default version counts, whether it is attached or used as a permissions boundary."""
+    versions = IamPolicyVersion.objects.filter(policy__in=policies, number=F("policy__default_version"))
+    for tenant, name, text in versions.values_list("policy__tenant__name", "policy__name", "text").iterator(
+        _ROWS_AT_ONCE
+    ):
+        yield from _problems(tenant, f"policy {name}", text, _parse_identity)
+
+
+def of_inline_policies(policies: QuerySet[IamInlinePolicy]) -> Iterator[PolicyProblem]:
+    for row in policies.select_related("app__tenant", "group__tenant", "role__tenant").iterator(_ROWS_AT_ONCE):
+        for kind, owner in (("app", row.app), ("group", row.group), ("role", row.role)):
+            if owner is not None:
+                name = f"inline policy {row.name} of the {kind} {owner.name}"
+                yield from _problems(owner.tenant.name, name, row.text, _parse_identity)
+
+
+def of_trust_policies(roles: QuerySet[IamRole]) -> Iterator[PolicyProblem]:
+    parse = partial(parse_trust_policy, accountless=True, stored=True)
+    for tenant, name, text in roles.values_list("tenant__name", "name", "trust_policy").iterator(_ROWS_AT_ONCE):
+        yield from _problems(tenant, f"trust policy of the role {name}", text, parse, trust=True)
+
+
+def _of_buckets() -> Iterator[PolicyProblem]:
+    rows = BucketDocument.objects.filter(kind=DocumentKind.POLICY)
+    for tenant, name, text in rows.values_list("bucket__tenant__name", "bucket__name", "text").iterator(_ROWS_AT_ONCE):
+        parse = partial(parse_policy, bucket=name, accountless=True)
+        yield from _problems(tenant, f"policy of the bucket {name}", text, parse)
+
+
+def _of_vector_buckets() -> Iterator[PolicyProblem]:
+    parse = partial(parse_service_policy, service="s3vectors", stored=True)
+    rows = VectorBucketRow.objects.exclude(policy=None).order_by("tenant_id", "name")
+    for tenant_id, name, text in rows.values_list("tenant_id", "name", "policy").iterator(_ROWS_AT_ONCE):
+        for problem in _problems("", f"policy of the vector bucket {name}", text or "", parse):
+            tenant = Tenant.objects.filter(pk=tenant_id).values_list("name", flat=True).first()
+            yield problem._replace(tenant=tenant or f"#{tenant_id}")
+
+
+def _problems(
+    tenant: str, name: str, text: str, parse: Callable[[str], Policy], *, trust: bool = False
+) -> Iterator[PolicyProblem]:
+    try:
+        policy = parse(text)
+    except MalformedPolicy as error:
+        yield PolicyProblem(tenant, name, "", f"This version cannot read it, so it denies everything: {error}")
+        return
+    for found in unsupported_keys(policy.statements, trust=trust):
+        yield PolicyProblem(tenant, name, found.key, f"{found} {_CONSEQUENCES[found.effect]}")
