@@ -38,13 +38,19 @@ def webhook_ids(tenant_ids: Iterable[int]) -> dict[int, dict[str, int]]:
     return found
 
 
-def remote_names(tenant_id: int) -> list[str]:
-    return list(Remote.objects.filter(tenant_id=tenant_id).values_list("name", flat=True))
+def remote_ids(tenant_id: int) -> dict[str, int]:
+    return dict(Remote.objects.filter(tenant_id=tenant_id).values_list("name", "pk"))
 
 
-def open_remote(tenant_id: int, name: str, key_ring: KeyRing) -> tuple[str, str, str, str] | None:
-    """Return the URL, region, access key and secret key of a remote. Raise `Postponed` if it is paused."""
-    row = Remote.objects.filter(tenant_id=tenant_id, name=name).select_related("tenant").first()
+def open_remote(
+    tenant_id: int, name: str, key_ring: KeyRing, remote_id: int | None = None
+) -> tuple[str, str, str, str] | None:
+    """Return the URL, region, access key and secret key of a remote. Raise `Postponed` if it is paused.
+
+    With `remote_id`, a later remote that has the same name is not found.
+    """
+    rows = Remote.objects.filter(tenant_id=tenant_id, name=name).select_related("tenant")
+    row = (rows if remote_id is None else rows.filter(pk=remote_id)).first()
     if row is None:
         return None
     postpone_if_paused(row)

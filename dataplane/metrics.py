@@ -344,7 +344,8 @@ UPLOADS_ABANDONED = _counter("anvil_uploads_abandoned_total", "Abandoned multipa
 LIFECYCLE = _counter(
     "anvil_lifecycle_total",
     "Actions of lifecycle rules: expired object (current version), version (noncurrent), marker (delete marker) and "
-    "upload; moved to another storage class; skipped because locked (object lock) or changed (since the scan).",
+    "upload; moved to another storage class; skipped because locked (object lock), changed (since the scan) or "
+    "unreplicated (replication is pending or has failed).",
     ("outcome",),
 )
 

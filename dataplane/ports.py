@@ -219,12 +219,12 @@ class WebhookDesk(Protocol):
         """Of the webhooks of the bucket's tenant, by name; without those that are switched off."""
         ...
 
-    async def remotes(self, bucket: BucketRecord) -> Collection[str]:
-        """Names of the S3 endpoints elsewhere to which buckets of its tenant can be replicated."""
+    async def remotes(self, bucket: BucketRecord) -> Mapping[str, int]:
+        """Return the ids of the remotes of the bucket's tenant, by name."""
         ...
 
-    async def replicate_existing(self, bucket: BucketRecord) -> None:
-        """Starts to copy what its replication rules are about and is there already."""
+    async def replicate_existing(self, bucket: BucketRecord, *, verify: bool) -> None:
+        """Start the scan for versions that wait. `verify` also checks the replicas of completed versions."""
         ...
 
     async def now(self) -> datetime:

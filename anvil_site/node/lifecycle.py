@@ -8,11 +8,13 @@ from datetime import datetime
 from django.db import close_old_connections
 
 from anvil_site.configuration.options import Options
-from control.directory import first_with_document
+from anvil_site.databases.in_thread import in_thread
+from control.directory import bucket_records_with, first_with_document
 from dataplane.contracts import BucketRecord, DocumentKind
 from dataplane.jobs.cleanup.lifecycle import Lifecycle, Reach
 from dataplane.jobs.leased import LeaseKeeper
 from dataplane.jobs.scans.passes import PassKeeper
+from dataplane.lifecycle.replication import Replication, read_replication
 from dataplane.lifecycle.rules import Calendar
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.listings.inventory import Inventory
@@ -31,6 +33,10 @@ class RegionRules:
         self, bucket_id: int, changed_since: datetime | None = None
     ) -> tuple[BucketRecord, str] | None:
         return await asyncio.to_thread(self._first_from, bucket_id, changed_since)
+
+    async def replication(self, bucket_id: int) -> Replication | None:
+        found = await in_thread(bucket_records_with, DocumentKind.REPLICATION, [bucket_id])
+        return read_replication(found[0][1]) if found else None
 
     def _first_from(self, bucket_id: int, changed_since: datetime | None) -> tuple[BucketRecord, str] | None:
         close_old_connections()

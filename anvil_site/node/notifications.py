@@ -10,7 +10,7 @@ from datetime import datetime
 from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
 from control.deployment import installed
-from control.subscriptions import bucket_ids_with, open_webhook, remote_names, subscribed_buckets, webhook_ids
+from control.subscriptions import bucket_ids_with, open_webhook, remote_ids, subscribed_buckets, webhook_ids
 from dataplane.contracts import BucketRecord, DocumentKind
 from dataplane.jobs.leased import LeaseKeeper
 from dataplane.jobs.notifications import Notifications, SubscribedBucket, message_task
@@ -58,11 +58,11 @@ class WebhookDesk:
     async def ids(self, bucket: BucketRecord) -> Mapping[str, int]:
         return (await in_thread(webhook_ids, [bucket.tenant_id])).get(bucket.tenant_id, {})
 
-    async def remotes(self, bucket: BucketRecord) -> Collection[str]:
-        return await in_thread(remote_names, bucket.tenant_id)
+    async def remotes(self, bucket: BucketRecord) -> Mapping[str, int]:
+        return await in_thread(remote_ids, bucket.tenant_id)
 
-    async def replicate_existing(self, bucket: BucketRecord) -> None:
-        await self._tasks.enqueue([bucket_task(bucket.id)])
+    async def replicate_existing(self, bucket: BucketRecord, *, verify: bool) -> None:
+        await self._tasks.enqueue([bucket_task(bucket.id, verify=verify)])
 
     async def now(self) -> datetime:
         return await self._database.now()

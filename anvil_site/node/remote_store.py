@@ -1,7 +1,4 @@
-"""Requests to an S3 endpoint elsewhere, from the event loop of a node: signed, bodies streamed.
-
-Must not know: what is replicated.
-"""
+"""Signed S3 requests to a remote from the event loop of a node, with streamed bodies."""
 
 from __future__ import annotations
 
@@ -11,10 +8,13 @@ from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import cached_property
 from typing import Final
+from urllib.request import getproxies_environment, proxy_bypass_environment  # type: ignore[attr-defined]
+from xml.etree.ElementTree import Element
 
 import aiohttp
-from defusedxml import ElementTree
+from defusedxml import DefusedXmlException, ElementTree
 from yarl import URL
 
 from dataplane.crypto.request_signing import (
@@ -43,7 +43,7 @@ class Unreachable(Exception):
 
 
 class RemoteRefused(Exception):
-    """It answers, and not with success."""
+    """The endpoint answers with an error."""
 
     def __init__(self, status: int, code: str, message: str) -> None:
         super().__init__(f"{code}: {message}" if message else code)
@@ -58,17 +58,43 @@ class Endpoint:
     credential: Credential
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Answer:
     headers: Mapping[str, str]
     body: bytes
 
+    @cached_property
+    def root(self) -> Element | None:
+        """The XML document, or None if the body is not one. A slow store sends white space before it."""
+        try:
+            root: Element = ElementTree.fromstring(self.body.lstrip())
+        except (ElementTree.ParseError, DefusedXmlException):
+            return None
+        return root
+
     def text(self, name: str) -> str:
-        """Of the first element of that name. Raises `RemoteRefused` where it is no document of S3's."""
-        found = _element(self.body, name)
-        if found is None:
-            raise RemoteRefused(200, "InvalidResponse", "it does not answer as S3 does; check the URL")
-        return found
+        """Return the text of a child of the root element, or "" if there is none."""
+        return "" if self.root is None else text_of(self.root, name)
+
+
+def local_name(element: Element) -> str:
+    return element.tag.rpartition("}")[2]
+
+
+def text_of(parent: Element, name: str) -> str:
+    return next((child.text or "" for child in parent if local_name(child) == name), "")
+
+
+def proxy_for(url: URL) -> str | None:
+    """Return the proxy that `https_proxy`, `http_proxy` and `no_proxy` select.
+
+    aiohttp's `trust_env` would also take credentials from ~/.netrc, which conflict with the signature.
+    """
+    proxies = getproxies_environment()
+    proxy = proxies.get(url.scheme)
+    if proxy is None or proxy_bypass_environment(f"{url.raw_host}:{url.port}", proxies):
+        return None
+    return proxy if "://" in proxy else f"http://{proxy}"
 
 
 class RemoteStores:
@@ -126,17 +152,29 @@ class RemoteStores:
         try:
             async with (
                 asyncio.timeout(2 * SILENCE_SECONDS + length / SLOWEST_BYTES_PER_SECOND),
-                self._session.request(method, url, headers=lines, data=sent, allow_redirects=False) as reply,
+                self._session.request(
+                    method, url, headers=lines, data=sent, allow_redirects=False, proxy=proxy_for(base)
+                ) as reply,
             ):
                 answer = Answer(reply.headers, await _bounded(reply))
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
             if isinstance(sent, _Sent) and sent.failure is not None:  # the body's, not the endpoint's
                 raise sent.failure from error
-            raise Unreachable(f"{endpoint.url} does not answer: {str(error) or type(error).__name__}") from error
-        if reply.status >= 300 or b"<Error>" in answer.body[:200]:  # S3 may say 200 before it knows that it fails
-            code = _element(answer.body, "Code") or f"{reply.status} {reply.reason}"
-            raise RemoteRefused(reply.status, code, _element(answer.body, "Message") or "")
+            raise Unreachable(f"{endpoint.url} does not answer: {_cause(error)}") from error
+        # S3 may send the status 200 before it knows that it fails.
+        if reply.status >= 300 or (answer.root is not None and local_name(answer.root) == "Error"):
+            code = answer.text("Code") or f"{reply.status} {reply.reason}"
+            raise RemoteRefused(reply.status, code, answer.text("Message"))
         return answer
+
+
+def _cause(error: Exception) -> str:
+    """Describe a failed request. Most of aiohttp's messages have its URL, and so the key or a proxy's password."""
+    if isinstance(error, aiohttp.ClientConnectorError):
+        return str(error)
+    if isinstance(error, aiohttp.ClientHttpProxyError):
+        return f"the proxy answered with the status {error.status}"
+    return type(error).__name__
 
 
 class _Sent:
@@ -164,11 +202,3 @@ async def _bounded(reply: aiohttp.ClientResponse) -> bytes:
         if len(body) > _MAX_ANSWER_BYTES:
             break
     return body
-
-
-def _element(document: bytes, name: str) -> str | None:
-    try:
-        root = ElementTree.fromstring(document)
-    except ElementTree.ParseError:
-        return None
-    return next((one.text or "" for one in root.iter() if one.tag.rpartition("}")[2] == name), None)

@@ -8,23 +8,22 @@ from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.engine import Engine
 from anvil_site.node.remote_copies import RemoteCopies
-from control.directory import bucket_ids_of, bucket_records_with, load_bucket
+from control.directory import bucket_records_with, load_bucket
 from control.subscriptions import bucket_ids_with
 from dataplane.contracts import BucketRecord, DocumentKind
 from dataplane.jobs.leased import LeaseKeeper
 from dataplane.jobs.replicate_bucket import ReplicateBucket
 from dataplane.jobs.replication import NAME, Replicator
+from dataplane.jobs.replication_key import Ports
 from dataplane.metadata.journal.event_rows import EventRows
-from dataplane.metadata.journal.usage_rows import UsageRows
 from dataplane.metadata.redundancy.replication_rows import ReplicationRows
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.objects.store import writable
+from dataplane.objects.delegation import Delegates
 from dataplane.tasks.registry import PeriodicJob, TaskKind
-from dataplane.usage.quotas import QuotaKeeper
 
 
 class RegionBuckets:
-    """`dataplane.jobs.replication.ReplicatedBuckets`."""
+    """Implements `dataplane.jobs.replication_key.ReplicatedBuckets`."""
 
     def __init__(self, region: str) -> None:
         self._region = region
@@ -41,16 +40,11 @@ class RegionBuckets:
 
 
 def replication(
-    options: Options, engine: Engine, keeper: LeaseKeeper, remote: RemoteCopies
+    options: Options, engine: Engine, delegates: Delegates, keeper: LeaseKeeper, remotes: RemoteCopies
 ) -> tuple[PeriodicJob, list[TaskKind]]:
-    """What finds versions, and what copies them."""
+    """Return the job that follows the journal, and the kinds of task that scan buckets and copy versions."""
     pool = engine.metadata.pool
-
-    async def buckets_of(tenant_id: int) -> Sequence[int]:
-        return await in_thread(bucket_ids_of, tenant_id, options.region)
-
-    quotas = QuotaKeeper(UsageRows(pool), buckets_of)
     buckets, rows = RegionBuckets(options.region), ReplicationRows(pool)
-    replicator = Replicator(buckets, writable(engine.objects), rows, quotas, remote)
+    replicator = Replicator(Ports(buckets, engine.objects, delegates, remotes), rows)
     existing = ReplicateBucket(buckets, rows, TaskRows(pool, ""))
     return replicator.periodic_job(keeper, EventRows(pool, NAME)), [replicator.task_kind(), existing.task_kind()]

@@ -149,7 +149,7 @@ def _of_events(
     notifications, notify_webhook = stack.enter_context(delivery(options, pool, keeper))
     remote = RemoteCopies()
     stack.push_async_callback(remote.close)
-    replicating, replicate = replication(options, engine, keeper, remote)
+    replicating, replicate = replication(options, engine, delegates, keeper, remote)
     embedding_jobs, embedding_tasks = stack.enter_context(embedding(options, pool))
     projecting = projections_job(engine, delegates, keeper, stack)
     words = stack.enter_context(document_words(options, pool))

@@ -1,11 +1,12 @@
-"""Replication of what a bucket had before its rules: a task for each key, some keys at a time.
+"""Scans a bucket, a page of keys at a time, and enqueues a task for each key that has versions to replicate.
 
-The task keeps its place in the queue's row: a worker that dies costs the last keys. Must not know: how a key is copied.
+The scan keeps its position in its own task, so a worker that dies repeats at most one page.
 """
 
 from __future__ import annotations
 
-from dataplane.jobs.replication import ReplicatedBuckets, key_task
+from dataplane.jobs.replication import key_task
+from dataplane.jobs.replication_key import ReplicatedBuckets
 from dataplane.lifecycle.replication import read_replication
 from dataplane.metadata.redundancy.replication_rows import ReplicationRows
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
@@ -14,15 +15,17 @@ from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.tasks.registry import Payload, Postponed, TaskKind
 
 MOST_QUEUED = 20_000
-"""Keys that wait: more come when these are copied."""
+"""The scan pauses while this many keys have a task."""
 FULL_SECONDS = 5.0
 _BEHIND_NEW_ONES = 1
 
 
-def bucket_task(bucket_id: int, after: str = "", keys: int = 0, **more: bool) -> NewTask:
-    """For the keys behind `after`; `keys` were enqueued before. `again=True` is for a destination that lost its copies:
-    they are made once more."""
-    payload = {"bucket": bucket_id, "after": after, "keys": keys, **more}
+def bucket_task(bucket_id: int, after: str = "", keys: int = 0, *, verify: bool = False) -> NewTask:
+    """Return the task that scans the keys after `after`. `keys` counts the keys that it has enqueued so far.
+
+    `verify` also checks the replicas of completed versions. A scan that verifies keeps doing so when it is restarted.
+    """
+    payload = {"bucket": bucket_id, "after": after, "keys": keys, **({"verify": True} if verify else {})}
     return NewTask(Kind.REPLICATE_BUCKET, payload, key=str(bucket_id))
 
 
@@ -36,19 +39,18 @@ class ReplicateBucket:
         return TaskKind(Kind.REPLICATE_BUCKET, self.run, concurrency=1)
 
     async def run(self, payload: Payload) -> None:
-        """`payload`: see `bucket_task`. Having changed it, the task runs again."""
+        """Handle one page. Enqueuing the next page changes this task, which makes it run again."""
         for bucket, text in await self._buckets.of([int(payload["bucket"])]):
             replication = read_replication(text)
-            if replication is None:
+            keys = await self._rows.keys(bucket.id, str(payload["after"]))
+            if replication is None or not keys:
                 return
             if await self._rows.has_queued(MOST_QUEUED):
-                raise Postponed("enough keys wait to be replicated", FULL_SECONDS)
-            keys = await self._rows.keys(bucket.id, str(payload["after"]))
-            if not keys:
-                return
-            wanted = [key for key in keys if replication.concerns(key)]
-            if payload.get("again"):
-                await self._rows.forget(bucket.id, wanted)
-            following = bucket_task(bucket.id, keys[-1], int(payload["keys"]) + len(wanted))
-            tasks = [key_task(bucket.id, key, {}, priority=_BEHIND_NEW_ONES) for key in wanted]
+                raise Postponed("Enough keys are waiting to be replicated.", FULL_SECONDS)
+            covered = [key for key in keys if replication.concerns(key)]
+            if payload.get("verify") or payload.get("again"):  # Older releases wrote "again".
+                await self._rows.mark_for_verification(bucket.id, covered)
+            waiting = await self._rows.keys_that_wait(bucket.id, covered, replication.since)
+            following = bucket_task(bucket.id, keys[-1], int(payload["keys"]) + len(waiting))
+            tasks = [key_task(bucket.id, key, priority=_BEHIND_NEW_ONES) for key in waiting]
             await self._queue.enqueue([*tasks, following])

@@ -37,6 +37,10 @@ class Delegate(Protocol):
         """
         ...
 
+    async def require_original(self, bucket: BucketRecord, key: str) -> None:
+        """Raise `AccessDenied` unless the principal may read `key` for replication. A delete marker needs this."""
+        ...
+
     def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
         """Yield the bytes [start, stop) of a version that this delegate opened."""
         ...

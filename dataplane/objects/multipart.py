@@ -34,7 +34,7 @@ from dataplane.errors import (
     InvalidPartOrder,
     NoSuchUpload,
 )
-from dataplane.guards import import_of
+from dataplane.guards import import_of, original_of
 from dataplane.objects.checksums import can_be, default_type, of_parts
 from dataplane.objects.commit import Committer
 from dataplane.objects.get import extents
@@ -164,7 +164,10 @@ class Uploading:
             stored = {part.number: part for part in shown(stored.values(), seal)}
         parts = [_matching(stored, part) for part in named]
         self._check_sizes(parts, object_size, is_import=import_of(conditions) is not None)
-        whole = self._object_checksum(upload, parts, checksum)
+        if original_of(conditions) and checksum is not None and checksum.algorithm is not upload.checksum_algorithm:
+            whole: Checksum | None = await self._verified(upload, parts, checksum, seal)
+        else:
+            whole = self._object_checksum(upload, parts, checksum)
         new = NewVersion(
             bucket_id=bucket.id,
             key=key,
@@ -239,6 +242,19 @@ class Uploading:
         if object_size is not None and object_size != size:
             reason = f"header value {object_size} does not match what was computed: {size}"
             raise InvalidArgument("x-amz-mp-object-size", object_size, f"The provided 'x-amz-mp-object-size' {reason}")
+
+    async def _verified(
+        self, upload: UploadRecord, parts: Sequence[PartRecord], announced: Checksum, seal: ObjectSeal | None
+    ) -> Checksum:
+        """Read the parts of a replica to verify a checksum of all bytes, such as the one that a copy was given."""
+        size = sum(part.size for part in parts)
+        version = ObjectVersion(
+            upload.bucket_id, upload.key, "", size, "", upload.initiated_at, parts=tuple(parts), seal=seal
+        )
+        computed = await self._reread.checksum(version, 0, size, announced.algorithm)
+        if computed != announced:
+            raise ChecksumMismatch(announced.algorithm.value, announced.value, computed.value)
+        return computed
 
     def _object_checksum(
         self, upload: UploadRecord, parts: Sequence[PartRecord], announced: Checksum | None

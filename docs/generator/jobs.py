@@ -37,10 +37,13 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
         "an incomplete write, a failed read, a scrub, a missing shard, a store that is being removed",
         "rebuilds missing and corrupt shards",
     ),
-    TaskKind.REPLICATE_OBJECT: ("[replication](../operate/replication.md)", "copies the new versions of a key"),
+    TaskKind.REPLICATE_OBJECT: (
+        "[replication](../operate/replication.md)",
+        "copies the new and changed versions of a key",
+    ),
     TaskKind.REPLICATE_BUCKET: (
-        "`anvil admin replication start`, a rule with `ExistingObjectReplication`",
-        "enqueues the tasks for existing objects",
+        "`anvil admin replication start`, PutBucketReplication",
+        "enqueues the tasks for existing objects that are pending or have failed",
     ),
     TaskKind.EMBED_DOCUMENTS: (
         "a [text index](../operate/search.md#words), with `EMBEDDINGS_URL` or `EMBEDDINGS_FOLDER`",

@@ -101,6 +101,10 @@ class GatewayDelegate:
         async with self._calls.making("GetObject", bucket, key) as call:
             return await _unlocked(call, await replicas.open_original(call, version_id))
 
+    async def require_original(self, bucket: BucketRecord, key: str) -> None:
+        async with self._calls.checking("GetObject", bucket, key) as call:
+            await replicas.require_original(call)
+
     def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
         return self._calls.services.objects.read(version, start, stop)
 

@@ -12,6 +12,7 @@ from dataplane.access.acl import Ownership, private, read_acl, without_public, w
 from dataplane.contracts import BucketRecord, DeleteItem, LockMode, ObjectAttributes, ObjectVersion, Retention
 from dataplane.errors import DomainError, ObjectLockDisabled, Unavailable
 from dataplane.guards import Guards
+from dataplane.lifecycle.replica_state import strongest
 from s3gateway.authorization.condition_values import Known
 from s3gateway.authorization.policies import ownership_of
 from s3gateway.authorization.stages import Access
@@ -44,6 +45,10 @@ async def open_original(call: Call, version_id: str) -> ObjectVersion:
         owner = version.owner or call.bucket.tenant_name
         return replace(version, acl=write_acl(without_public(read_acl(version.acl, owner)), owner))
     return version
+
+
+async def require_original(call: Call) -> None:
+    await _require(call, actions.OBJECT_READ, _READ, Known())
 
 
 async def put_replica(
@@ -130,7 +135,7 @@ def _updates(replica: ObjectVersion, wanted: ObjectAttributes) -> list[tuple[str
         updates.append(("PutObjectLegalHold", _update_legal_hold))
     # A replica that is retained for longer keeps its date: it may have the destination's default retention.
     retention, present = _retention(wanted), _retention(replica)
-    if retention is not None and _strongest(retention, present) != present:
+    if retention is not None and strongest(retention, present) != present:
         updates.append(("PutObjectRetention", _update_retention))
     if wanted.acl != replica.acl:
         updates.append(("PutObjectAcl", _update_acl))
@@ -149,12 +154,10 @@ async def _update_retention(call: Call, replica: ObjectVersion, wanted: ObjectAt
     retention = _retention(wanted)
     if retention is not None:
         present = _retention(replica)
-        strongest = _strongest(retention, present)
+        stronger = strongest(retention, present)
         # The engine needs the bypass to turn GOVERNANCE into COMPLIANCE. The date is never earlier than before.
-        hardens = present is not None and present.mode is not strongest.mode
-        await call.objects.put_retention(
-            call.bucket, call.key, replica.version_id, strongest, bypass_governance=hardens
-        )
+        hardens = present is not None and present.mode is not stronger.mode
+        await call.objects.put_retention(call.bucket, call.key, replica.version_id, stronger, bypass_governance=hardens)
 
 
 async def _update_acl(call: Call, replica: ObjectVersion, wanted: ObjectAttributes) -> None:
@@ -174,13 +177,6 @@ def _retention(version: ObjectVersion | ObjectAttributes) -> Retention | None:
     if not version.lock_mode or until is None or until <= datetime.now(UTC):
         return None
     return Retention(LockMode(version.lock_mode), until)
-
-
-def _strongest(wanted: Retention, present: Retention | None) -> Retention:
-    if present is None:
-        return wanted
-    mode = LockMode.COMPLIANCE if LockMode.COMPLIANCE in (wanted.mode, present.mode) else LockMode.GOVERNANCE
-    return Retention(mode, max(wanted.until, present.until))
 
 
 def _access(call: Call, action: str, policy_action: str, known: Known) -> Access:

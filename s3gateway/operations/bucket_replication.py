@@ -1,18 +1,22 @@
-"""Replication of a bucket: put, and what a version says of it. Copies are made by `dataplane/jobs/replication.py`.
+"""A bucket's replication configuration, and the replication status of a version. `dataplane/jobs/` makes the copies.
 
-A rule reads objects and writes others for ever, whoever may write them: who puts it must be allowed to do both.
+The rules record who put them and the ids of their destinations. That principal's rights are checked here, to refuse
+rules that cannot work, and again for every copy.
 """
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
 
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
+from dataplane.access.mandates import write_mandate
 from dataplane.contracts import BucketRecord, DocumentKind, ObjectVersion, Versioning
 from dataplane.lifecycle.replication import (
     Replication,
     ReplicationRule,
+    adds_existing,
     read_replication,
     replacing,
     write_replication,
@@ -37,27 +41,32 @@ async def put_bucket_replication(call: Call) -> Response:
     now = datetime.now(UTC) if call.services.webhooks is None else await call.services.webhooks.now()
     wanted = parse_replication(document, now, new_rule_id)
     await _require_versions(call, call.bucket)
-    await _require_remotes(call, wanted)
+    ids = await _remote_ids(call, wanted)
     for rule in wanted.rules:
         await _require_permission(call, OBJECT_READ, ("s3:GetObjectVersionForReplication",), call.bucket, rule)
     for name in {rule.bucket for rule in wanted.rules if not rule.remote}:
-        target = await call.directory.bucket(name)
-        if target is None or target.region != call.bucket.region or target.id == call.bucket.id:
-            raise S3Error(
-                "InvalidRequest", f"Destination bucket must exist in this region, and be another one: '{name}'."
-            )
-        await call.authorization.learn_rules(target)
-        for rule in wanted.rules:
-            if rule.destination == ("", name):
-                written = ("s3:ReplicateObject", *(["s3:ReplicateDelete"] if rule.markers else ()))
-                await _require_permission(call, OBJECT_WRITE, written, target, rule)
-        await _require_versions(call, target)
-    former = await call.directory.read_document(call.bucket, DocumentKind.REPLICATION)
-    wanted = replacing(None if former is None else read_replication(former), wanted)
+        ids[name] = (await _local_destination(call, wanted, name)).id
+    rules = tuple(replace(rule, destination_id=ids[rule.destination]) for rule in wanted.rules)
+    text = await call.directory.read_document(call.bucket, DocumentKind.REPLICATION)
+    former = None if text is None else read_replication(text)
+    wanted = replacing(former, Replication(rules, wanted.document, write_mandate(call.mandate)))
     await call.store_document(DocumentKind.REPLICATION, write_replication(wanted).encode())
-    if call.services.webhooks is not None and any(rule.existing and rule.enabled for rule in wanted.rules):
-        await call.services.webhooks.replicate_existing(call.bucket)
+    if call.services.webhooks is not None:  # The scan also retries what failed under the former rules.
+        await call.services.webhooks.replicate_existing(call.bucket, verify=adds_existing(former, wanted))
     return Response(200)
+
+
+async def _local_destination(call: Call, wanted: Replication, name: str) -> BucketRecord:
+    target = await call.directory.bucket(name)
+    if target is None or target.region != call.bucket.region or target.id == call.bucket.id:
+        raise S3Error("InvalidRequest", f"Destination bucket must exist in this region, and be another one: '{name}'.")
+    await call.authorization.learn_rules(target)
+    for rule in wanted.rules:
+        if rule.destination == name:
+            written = ("s3:ReplicateObject", *(["s3:ReplicateDelete"] if rule.markers else ()))
+            await _require_permission(call, OBJECT_WRITE, written, target, rule)
+    await _require_versions(call, target)
+    return target
 
 
 async def get_bucket_replication(call: Call) -> Response:
@@ -76,13 +85,15 @@ async def delete_bucket_replication(call: Call) -> Response:
 
 
 async def replication_headers(call: Call, version: ObjectVersion) -> list[Header]:
-    """x-amz-replication-status. What a rule is about and nobody has copied yet is pending."""
+    """Return x-amz-replication-status. Without a stored result, it depends on whether a rule covers the version."""
     status = version.replication
-    if not status and version.seal is None and DocumentKind.REPLICATION in call.bucket.documents:
+    if status in ("", ReplicationStatus.PENDING):
         text = await call.directory.document(call.bucket, DocumentKind.REPLICATION)
         replication = None if text is None else read_replication(text)
-        if replication is not None and replication.rules_for(version.key, version.last_modified, version.tags):
-            status = ReplicationStatus.PENDING
+        if replication is None or not replication.concerns(version.key):
+            return []
+        if not status and replication.rules_for(version.key, version.last_modified, version.tags):
+            status = ReplicationStatus.PENDING if version.seal is None else ReplicationStatus.FAILED
     return [(_STATUS, status.encode())] if status else []
 
 
@@ -106,18 +117,18 @@ async def _require_versions(call: Call, bucket: BucketRecord) -> None:
         )
 
 
-async def _require_remotes(call: Call, wanted: Replication) -> None:
-    asked = {rule.remote for rule in wanted.rules if rule.remote}
-    if not asked:
-        return
+async def _remote_ids(call: Call, wanted: Replication) -> dict[str, int]:
+    """Return the id of the remote for each destination that is at one."""
+    rules = [rule for rule in wanted.rules if rule.remote]
     webhooks = call.services.webhooks
-    missing = asked.difference(() if webhooks is None else await webhooks.remotes(call.bucket))
-    if missing:
+    known = await webhooks.remotes(call.bucket) if rules and webhooks is not None else {}
+    if missing := {rule.remote for rule in rules}.difference(known):
         raise S3Error(
             "InvalidRequest",
             f"The tenant '{call.bucket.tenant_name}' has no remote '{min(missing)}': an administrator names remote "
             "endpoints with 'anvil admin remotes create'.",
         )
+    return {rule.destination: known[rule.remote] for rule in rules}
 
 
 async def _require_permission(

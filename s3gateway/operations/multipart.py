@@ -37,7 +37,7 @@ from s3gateway.operations.call import Call
 from s3gateway.operations.completion import answer_patiently
 from s3gateway.operations.new_object import new_object
 from s3gateway.operations.object_headers import checksum_headers, encryption_headers, written_version_headers
-from s3gateway.operations.replicas import replica_of
+from s3gateway.operations.replicas import replica_checksum, replica_of
 from s3gateway.operations.sealing import is_customers, unsealed, unsealed_upload
 from s3gateway.shapes.encryption import CUSTOMER_ALGORITHM
 from s3gateway.shapes.multipart import (
@@ -145,7 +145,7 @@ async def complete_multipart_upload(call: Call) -> Response:
     if upload is not None:
         seal = await unsealed_upload(call, upload, needed=False)
         parts = _checked_parts(upload, parts)
-        announced = _checked_announcement(upload, announced, kind)
+        announced = replica_checksum(call) or _checked_announcement(upload, announced, kind)
 
     async def work() -> Response:
         try:

@@ -20,7 +20,7 @@ from s3gateway.operations.replicas import IMPORT, REPLICA, replica_of
 async def put_object(call: Call) -> Response:
     """PutObject: 200 with ETag, checksum and version id; nothing is stored where any proof of the bytes fails."""
     headers = call.request.headers
-    if EXTRACT in headers and asks_to_extract(headers):
+    if EXTRACT in headers and asks_to_extract(headers) and REPLICA not in headers:
         return await extract_archive(call)
     body = call.body
     attributes = await new_object(call, headers, size=body.length)

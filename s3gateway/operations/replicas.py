@@ -6,13 +6,14 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from dataplane.access.actions import BUCKET_WRITE, OBJECT_DELETE, OBJECT_IMPORT, OBJECT_WRITE
-from dataplane.contracts import Versioning, WriteConditions
+from dataplane.contracts import Checksum, ChecksumType, Versioning, WriteConditions
 from dataplane.guards import Guards
-from dataplane.lifecycle.replication import IMPORT_OF, REPLICA_OF
+from dataplane.lifecycle.replication import IMPORT_OF, REPLICA_CHECKSUM, REPLICA_OF
 from dataplane.metadata.versions.import_header import read_import
 from dataplane.metadata.versions.version_ids import created_of
 from s3gateway.authorization.condition_values import Known
 from s3gateway.authorization.stages import Access
+from s3gateway.body.checksums import CHECKSUM_HEADER_PREFIX, parse_object_checksum
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.operations.call import Call
 
@@ -27,6 +28,9 @@ async def replica_of(call: Call, conditions: WriteConditions) -> WriteConditions
     if (version_id := call.request.header(REPLICA)) is not None:
         _require_own_id(REPLICA_OF, version_id, conditions)
         await call.authorization.require(Access(OBJECT_WRITE, ("s3:ReplicateObject",), call.bucket, call.key))
+        marker = Access(OBJECT_DELETE, ("s3:ReplicateDelete",), call.bucket, call.key)
+        if call.request.method == "DELETE" and call.authorization.denies(marker):
+            raise S3Error("AccessDenied")
         return Guards(replica_of=version_id)
     if (value := call.request.header(IMPORT)) is not None:
         await call.authorization.require(Access(OBJECT_IMPORT, ("s3:ReplicateObject",), call.bucket, call.key))
@@ -35,6 +39,15 @@ async def replica_of(call: Call, conditions: WriteConditions) -> WriteConditions
         _require_own_id(IMPORT_OF, value, conditions)  # Earlier releases of the command send a bare id.
         return Guards(replica_of=value, is_moved=True)
     return conditions
+
+
+def replica_checksum(call: Call) -> Checksum | None:
+    """Return the checksum of all bytes that the completion of a replica announces. The engine verifies it."""
+    value = call.request.header(REPLICA_CHECKSUM.encode())
+    if value is None or REPLICA not in call.request.headers:
+        return None
+    algorithm, _, digest = value.partition(":")
+    return parse_object_checksum(f"{CHECKSUM_HEADER_PREFIX}{algorithm}", digest, ChecksumType.FULL_OBJECT)
 
 
 async def _import_guards(call: Call, value: str, conditions: WriteConditions) -> Guards:

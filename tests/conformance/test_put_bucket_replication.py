@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from dataplane.metadata.versions.version_ids import created_of, new_id
+from tests.support.bucket_policies import hold_policy, statement
 from tests.support.requests.replication import ROLE, replicate, rule, status
 from tests.support.s3_node import S3Node, refusal
 from tests.support.waiting import wait_until
@@ -76,10 +77,9 @@ def test_two_buckets_replicate_to_each_other(s3: Any, versioned: str, target: st
 
 def test_a_failure_is_shown_and_tried_again(s3: Any, versioned: str, target: str) -> None:
     replicate(s3, versioned, rule(target))
-    s3.delete_bucket(Bucket=target)
+    s3.put_bucket_versioning(Bucket=target, VersioningConfiguration={"Status": "Suspended"})
     s3.put_object(Bucket=versioned, Key="a")
     wait_until(lambda: status(s3, versioned, "a") == "FAILED", "the failure to be shown")
-    s3.create_bucket(Bucket=target)
     s3.put_bucket_versioning(Bucket=target, VersioningConfiguration={"Status": "Enabled"})
     wait_until(lambda: status(s3, versioned, "a") == "COMPLETED", "the object to be replicated")
 
@@ -134,6 +134,42 @@ def test_a_replica_takes_its_place_by_age(s3_node: S3Node, s3: Any, versioned: s
     assert s3.get_object(Bucket=versioned, Key="a")["VersionId"] == older
     assert replicate_as(new_id(datetime.now(UTC) + timedelta(hours=1))) == 403
     assert replicate_as("nonsense") == 400
+    hold_policy(s3_node, versioned, statement(versioned, "s3:ReplicateDelete", Effect="Deny"))
+    assert replicate_as(between, "DELETE") == 403
+
+
+def test_rules_of_the_old_form_share_a_destination(s3: Any, versioned: str, target: str) -> None:
+    def configuration(*prefixes: str) -> dict[str, Any]:
+        destination = {"Bucket": f"arn:aws:s3:::{target}"}
+        rules = [{"Status": "Enabled", "Prefix": prefix, "Destination": destination} for prefix in prefixes]
+        return {"Bucket": versioned, "ReplicationConfiguration": {"Role": ROLE, "Rules": rules}}
+
+    assert refusal(s3.put_bucket_replication, **configuration("a/b/", "b/", "a/")) == (400, "InvalidRequest")
+    s3.put_bucket_replication(**configuration("a/", "b/"))
+    for key in ("a/1", "b/1", "c/1"):
+        s3.put_object(Bucket=versioned, Key=key)
+    assert [bool(status(s3, versioned, key)) for key in ("a/1", "b/1", "c/1")] == [True, True, False]
+
+
+def test_the_checksum_that_a_replica_announces_is_verified(s3_node: S3Node, s3: Any, versioned: str) -> None:
+    upload = s3.create_multipart_upload(Bucket=versioned, Key="a")["UploadId"]
+    etag = s3.upload_part(Bucket=versioned, Key="a", UploadId=upload, PartNumber=1, Body=b"x")["ETag"]
+    body = (
+        f"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>{etag}</ETag></Part></CompleteMultipartUpload>"
+    )
+
+    def complete(checksum: str) -> str:
+        headers = {"x-anvil-replica-of": new_id(datetime.now(UTC)), "x-anvil-replica-checksum": checksum}
+        return s3_node.main.raw(
+            "POST", f"/{versioned}/a", f"uploadId={upload}", headers=headers, body=body.encode()
+        ).code
+
+    assert [complete(each) for each in ("nonsense", "crc32:AAAAAA==", "crc32:jNwWgw==")] == [
+        "InvalidRequest",
+        "BadDigest",
+        "",
+    ]
+    assert s3.head_object(Bucket=versioned, Key="a", ChecksumMode="ENABLED")["ChecksumCRC32"] == "jNwWgw=="
 
 
 def test_what_is_refused(s3: Any, bucket: str, versioned: str, target: str) -> None:

@@ -12,7 +12,7 @@ import pytest
 from tests.support.node_process import PRESENT
 from tests.support.programs.open_id import OpenIdIssuer
 from tests.support.programs.webhook_receiver import webhook_receiver
-from tests.upgrade import stored_buckets, stored_identities, stored_objects
+from tests.upgrade import replication_stories, stored_buckets, stored_identities, stored_objects
 from tests.upgrade.checkout import from_version, software_or_skip
 from tests.upgrade.corrections import unexplained
 from tests.upgrade.differences import differences
@@ -20,6 +20,7 @@ from tests.upgrade.observation import SECTIONS, SLOW_SECTIONS, observe
 from tests.upgrade.stories import STORIES
 from tests.upgrade.world import World
 
+__all__ = ["replication_stories"]  # Importing it registers its stories.
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
 
 IS_WHOLE = "UPGRADE_STORES" in os.environ

@@ -11,13 +11,15 @@ from control.management.output import ControlCommand
 class Command(ControlCommand):
     help = (
         "Replicate what a bucket has already: existing objects, where its rules have ExistingObjectReplication, and "
-        "versions that failed."
+        "versions that are pending or have failed."
     )
     changes_things = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--bucket", required=True)
-        parser.add_argument("--again", action="store_true", help="also what was copied, for a destination that lost it")
+        parser.add_argument(
+            "--again", action="store_true", help="also check every replica, and copy those that are missing"
+        )
 
     def run(self, **options: Any) -> None:
         from control.services.buckets import replication

@@ -1,41 +1,56 @@
-"""Replication of what a bucket has already: started by a person, and how far it is."""
+"""Starts the scan that replicates what a bucket already has, and reports the status of a bucket's replication."""
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 from django.db import transaction
+from django.db.models import Count, Q, QuerySet
 
 from control.deployment import installed
-from control.models import Bucket, BucketDocument
+from control.models import Bucket, BucketDocument, Remote
 from control.services import audit
 from control.services.origin import Origin
+from dataplane.access.mandates import read_mandate
 from dataplane.contracts import DocumentKind
 from dataplane.errors import InvalidArgument
 from dataplane.jobs.replicate_bucket import bucket_task
-from dataplane.metadata.models import TaskRow
-from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.lifecycle.replication import Replication, read_replication
+from dataplane.metadata.models import ObjectVersionRow, TaskRow
+from dataplane.metadata.tasks.kinds import ReplicationStatus, TaskKind
 from dataplane.metadata.tasks.task_admin import RegionalTasks
+
+_NOT_APPLIED: Final = "its replication rules were stored by version 0.1.0 and are not applied; put them again."
 
 
 def start(bucket: Bucket, *, again: bool, origin: Origin) -> None:
-    """From the first key on, also where it is under way. Raises `InvalidArgument`."""
+    """Scan from the first key, even if a scan is under way. Raises `InvalidArgument`."""
     _require_here(bucket)
-    if not BucketDocument.objects.filter(bucket=bucket, kind=DocumentKind.REPLICATION).exists():
+    text = _document(bucket)
+    if text is None:
         raise InvalidArgument("bucket", bucket.name, "it has no replication rules; put some first.")
-    task = bucket_task(bucket.pk, again=again)
+    if read_replication(text) is None:
+        raise InvalidArgument("bucket", bucket.name, _NOT_APPLIED)
+    task = bucket_task(bucket.pk, verify=again)
     with transaction.atomic():
         audit.record(origin, "bucket.replicate", bucket.name, tenant=bucket.tenant.name, after={"again": again})
         RegionalTasks().add(task.kind, task.payload, task.key or "")
 
 
 def progress(bucket: Bucket) -> dict[str, Any]:
+    """Return the state of the bucket's rules and tasks."""
     _require_here(bucket)
     tasks = TaskRow.objects.filter(kind=TaskKind.REPLICATE_OBJECT, key__startswith=f"{bucket.pk}/")
     scan = TaskRow.objects.filter(kind=TaskKind.REPLICATE_BUCKET, key=str(bucket.pk), dead=False).first()
     waiting = tasks.filter(dead=False)
+    text = _document(bucket)
+    replication = None if text is None else read_replication(text)
+    remotes = {rule.remote for rule in replication.rules if rule.enabled} if replication else ()
+    paused = Remote.objects.filter(tenant_id=bucket.tenant_id, name__in=remotes, paused=True)
     return {
         "bucket": bucket.name,
+        "rules": "none" if text is None else _describe(replication),
+        "paused_remotes": list(paused.values_list("name", flat=True)),
         "existing_objects": "done or not started" if scan is None else "under way",
         "keys_enqueued": None if scan is None else scan.payload["keys"],
         "last_key": None if scan is None else scan.payload["after"],
@@ -43,6 +58,53 @@ def progress(bucket: Bucket) -> dict[str, Any]:
         "keys_retried": waiting.filter(last_error__isnull=False).count(),
         "keys_failed": tasks.filter(dead=True).count(),
     }
+
+
+def status(bucket: Bucket) -> dict[str, Any]:
+    """Return `progress`, and how many versions have failed or lack something. This reads all rows of the bucket."""
+    found = progress(bucket)
+    counts = problems(bucket).aggregate(
+        failed=Count("id", filter=Q(replication=ReplicationStatus.FAILED)),
+        incomplete=Count("id", filter=~Q(replication=ReplicationStatus.FAILED)),
+    )
+    return {**found, "versions_failed": counts["failed"], "versions_incomplete": counts["incomplete"]}
+
+
+def problems(bucket: Bucket) -> QuerySet[ObjectVersionRow]:
+    """Return the versions that have failed, or whose replicas lack an attribute, in the order of their keys."""
+    _require_here(bucket)
+    # Current and noncurrent versions are in two partial indexes, which the planner uses only if both are named.
+    versions = ObjectVersionRow.objects.filter(
+        Q(bucket_id=bucket.pk, is_current=True) | Q(bucket_id=bucket.pk, is_current=False)
+    )
+    found = versions.filter(Q(replication=ReplicationStatus.FAILED) | Q(replication_state__has_key="omitted"))
+    return found.only("key", "version_id", "replication", "replication_state").order_by("key", "-id")
+
+
+def problem_row(version: ObjectVersionRow) -> dict[str, Any]:
+    state = version.replication_state or {}
+    reason = " ".join(state.get("omitted", ()))
+    if version.replication == ReplicationStatus.FAILED:
+        reason = state.get("failure") or "See `anvil admin tasks list --kind ReplicateObject`."
+    return {
+        "key": version.key,
+        "version_id": version.version_id or "null",
+        "status": version.replication,
+        "reason": reason,
+    }
+
+
+def _document(bucket: Bucket) -> str | None:
+    documents = BucketDocument.objects.filter(bucket=bucket, kind=DocumentKind.REPLICATION)
+    return documents.values_list("text", flat=True).first()
+
+
+def _describe(replication: Replication | None) -> str:
+    if replication is None:
+        return "stored by version 0.1.0 and not applied; put them again"
+    if replication.mandate is None:
+        return "run as the bucket's tenant, because their author was not recorded; put them again"
+    return f"run as {read_mandate(replication.mandate).actor}"
 
 
 def _require_here(bucket: Bucket) -> None:

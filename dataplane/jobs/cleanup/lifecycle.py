@@ -1,7 +1,7 @@
 """Lifecycle rules, carried out: a pass over the versions and uploads of every bucket that has rules.
 
 Nothing is deleted on the word of an old look: the rules are read again for every page, and each delete looks again at
-its version. Object lock is never passed over. Must not know: tables, how deletes free space.
+its version. Locked versions are not removed, and versions that still have to be replicated are not changed at all.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from dataplane.contracts import STORAGE_CLASSES, BucketRecord
 from dataplane.errors import NoSuchBucket
 from dataplane.jobs.scans.passes import PassKeeper, PassState, Progress
 from dataplane.lifecycle.document import UnreadableRulesError, read_configuration
+from dataplane.lifecycle.replication import Replication
 from dataplane.lifecycle.rules import (
     DAY_SECONDS,
     Calendar,
@@ -61,6 +62,10 @@ class BucketRules(Protocol):
         self, bucket_id: int, changed_since: datetime | None = None
     ) -> tuple[BucketRecord, str] | None:
         """The bucket with rules (changed since then) that has this id or the next greater one, and its stored rules."""
+        ...
+
+    async def replication(self, bucket_id: int) -> Replication | None:
+        """Return the bucket's replication rules."""
         ...
 
 
@@ -158,7 +163,8 @@ class BucketWalk:
         ):
             if not await self._still_so():
                 return False
-            await self._carry_out([change for seen in page if (change := self._change(history, seen, now))])
+            changes = [change for seen in page if (change := self._change(history, seen, now))]
+            await self._carry_out(await self._without_unreplicated(changes))
             place = Place(page[-1].key, page[-1].row_id)
             await self._progress.reached(f"{self._bucket.id}/{page[-1].key}")
         return True
@@ -182,6 +188,24 @@ class BucketWalk:
         if storage_class is None or not is_colder(storage_class, seen.storage_class or STORAGE_CLASSES[0]):
             return None
         return Change(seen, storage_class=storage_class)
+
+    async def _without_unreplicated(self, changes: Sequence[Change]) -> Sequence[Change]:
+        """Leave out the changes of versions that a replication rule covers and that are pending or have failed."""
+        if not any(change.seen.is_unreplicated for change in changes):
+            return changes
+        replication = await self._reach.rules.replication(self._bucket.id)
+        if replication is None:
+            return changes
+        allowed = []
+        for change in changes:
+            seen = change.seen
+            if seen.is_unreplicated and replication.rules_for(
+                seen.key, seen.created, seen.tags or {}, marker=seen.delete_marker
+            ):
+                self._count("unreplicated")
+            else:
+                allowed.append(change)
+        return allowed
 
     async def _carry_out(self, changes: Sequence[Change]) -> None:
         for start in range(0, len(changes), CHANGES_AT_ONCE):

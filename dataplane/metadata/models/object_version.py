@@ -42,6 +42,8 @@ class ObjectVersionRow(AttributeColumns, ChecksumColumns):
     restored_until = models.DateTimeField(null=True)
     replication = models.TextField(null=True)
     """A `ReplicationStatus`. NULL where no rule was about it, or it waits."""
+    replication_state = models.JSONField(null=True)
+    """Which replicas the version has and why it failed: see `dataplane.lifecycle.replica_state`."""
 
     class Meta:
         db_table = "object_version"

@@ -50,12 +50,15 @@ class JournalEvent:
 
 
 class ReplicationStatus(enum.StrEnum):
-    """What S3 says of a version that a replication rule is about. PENDING is never stored."""
+    """The replication status of a version."""
 
     PENDING = "PENDING"
+    """Stored if the replicas of a version have to be updated or verified. A new version that waits has no status."""
     COMPLETED = "COMPLETED"
     FAILED = "FAILED"
-    """It is tried again."""
+    """The version's `replication_state` has the reason."""
+    EXCLUDED = "EXCLUDED"
+    """A delete marker that a lifecycle rule wrote. It is never replicated, and no client sees this status."""
     REPLICA = "REPLICA"
     """It came by replication, and is not replicated again."""
 

@@ -15,10 +15,10 @@ from dataplane.contracts import BucketRecord, DeleteItem
 from dataplane.errors import ObjectLocked
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
-from dataplane.metadata.database.tables import OBJECT_VERSION, columns, statement
+from dataplane.metadata.database.tables import OBJECT_VERSION, TASK, columns, statement
 from dataplane.metadata.listings.inventory import PAGE_OF_VERSIONS, Place, page_parameters
 from dataplane.metadata.models import ObjectVersionRow
-from dataplane.metadata.tasks.kinds import JournalKind
+from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus, TaskKind
 from dataplane.metadata.tasks.lease_guard import Lease, write_under
 from dataplane.metadata.versions.in_place import change_row
 from dataplane.metadata.versions.key_lock import hold_key
@@ -39,13 +39,29 @@ _SEEN_FIELDS = (
     "storage_class",
 )
 
+# Older releases left the delete markers of lifecycle rules without a status, and no task will ever copy those. A marker
+# without a status therefore waits only while its key has a task, or while it is so new that the task may be to come.
+_UNREPLICATED = f"""
+    CASE
+        WHEN v.replication IS NOT NULL
+            THEN v.replication IN ('{ReplicationStatus.PENDING}', '{ReplicationStatus.FAILED}')
+        WHEN NOT v.delete_marker OR v.created > now() - interval '1 hour' THEN true
+        ELSE (
+            SELECT true FROM {TASK} t
+            WHERE t.kind = '{TaskKind.REPLICATE_OBJECT}' AND NOT t.dead
+                AND t.key = v.bucket_id || '/' || v.key COLLATE "default"
+        ) IS NOT NULL
+    END
+"""
+
 SEEN_VERSIONS = statement(
     f"""
     SELECT {columns(ObjectVersionRow, *_SEEN_FIELDS, prefix="v.")},
         v.legal_hold IS TRUE OR coalesce(v.retain_until > now(), false),
         v.delete_marker AND v.is_current AND NOT EXISTS (
             SELECT FROM {OBJECT_VERSION} p WHERE p.bucket_id = v.bucket_id AND p.key = v.key AND NOT p.is_current
-        )
+        ),
+        {_UNREPLICATED}
     FROM {PAGE_OF_VERSIONS}
     ORDER BY page.key, page.id DESC
     """
@@ -73,6 +89,8 @@ class SeenVersion:
     """Object lock forbids to remove it."""
     is_alone: bool
     """A delete marker that hides nothing."""
+    is_unreplicated: bool = False
+    """It is pending or has failed, provided that a replication rule covers it."""
 
 
 @dataclass(frozen=True, slots=True)

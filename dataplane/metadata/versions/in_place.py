@@ -5,12 +5,21 @@ from __future__ import annotations
 from dataplane.contracts import ObjectVersion, Versioning
 from dataplane.errors import InvalidArgument, MarkerNotAllowed, NoSuchKey, NoSuchVersion, OperationAborted
 from dataplane.metadata.database.tables import JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, Statement, statement
-from dataplane.metadata.tasks.kinds import JournalKind
+from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.key_lock import HeldKey, HeldRow
+
+REPLICATED_CHANGES = frozenset((JournalKind.TAGS, JournalKind.NO_TAGS, JournalKind.LOCK, JournalKind.ACL))
+"""The changes that replicas follow."""
+PENDING_AGAIN = f"""
+    replication = CASE replication WHEN '{ReplicationStatus.COMPLETED}' THEN '{ReplicationStatus.PENDING}'
+        ELSE replication END
+"""
 
 
 def change_row(assignments: str, kind: JournalKind) -> Statement:
-    """Of the row `row_id`, which is locked."""
+    """Return the statement that changes the locked row `row_id`. A replicated version becomes pending again."""
+    if kind in REPLICATED_CHANGES:
+        assignments = f"{assignments}, {PENDING_AGAIN}"
     return statement(
         f"""
         WITH changed AS (

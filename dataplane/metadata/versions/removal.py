@@ -15,7 +15,7 @@ from dataplane.guards import import_of, original_of
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, statement
-from dataplane.metadata.tasks.kinds import JournalKind
+from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.batch_items import Refusal
 from dataplane.metadata.versions.commit import place, release_content, write
 from dataplane.metadata.versions.conditions import require_match
@@ -172,7 +172,8 @@ async def _hide(connection: Connection, held: HeldKey, item: DeleteItem, kind: J
         if current is None or not existed:
             return _nothing_to_delete(item)
         require_match(item.conditions, etag=current.etag, created=current.created, size=current.size)
-    placing = place(held, kind, {"delete_marker": True}, item.conditions)
+    replication = ReplicationStatus.EXCLUDED if kind is JournalKind.EXPIRED_MARKER else None
+    placing = place(held, kind, {"delete_marker": True, "replication": replication}, item.conditions)
     await write(connection, held, placing)
     return Deleted(placing.version_id, delete_marker=True, existed=existed)
 

@@ -6,8 +6,10 @@ What would not be carried out is refused, but for what changes nothing here (`Ro
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections import defaultdict
+from collections.abc import Callable, Sequence
 from datetime import datetime
+from itertools import pairwise
 from typing import Final
 
 from dataplane.contracts import STORAGE_CLASSES
@@ -41,10 +43,25 @@ def parse_replication(root: Element, since: datetime, new_id: Callable[[], str])
     rules = tuple(_rule(element, since, new_id) for element in root.all("Rule"))
     if len(rules) > MAX_RULES or len({rule.id for rule in rules}) < len(rules):
         raise S3Error("InvalidRequest", f"A configuration has at most {MAX_RULES} rules, each with an ID of its own.")
-    by_place = [(rule.destination, rule.priority) for rule in rules if rule.enabled]
-    if len(set(by_place)) < len(by_place):
-        raise S3Error("InvalidRequest", "Rules with the same destination need different priorities.")
+    _require_order(rules, ["Filter" not in fields_of(element, _FIELDS) for element in root.all("Rule")])
     return Replication(rules, document.decode())
+
+
+def _require_order(rules: Sequence[ReplicationRule], old_forms: Sequence[bool]) -> None:
+    """Refuse rules that could match one key with the same priority. Rules of the old form have no priority."""
+    tied: dict[tuple[str, int], list[tuple[str, bool]]] = defaultdict(list)
+    for rule, old_form in zip(rules, old_forms, strict=True):
+        if rule.enabled:
+            tied[rule.destination, rule.priority].append((rule.filter.prefix or "", old_form))
+    for group in tied.values():
+        for (prefix, old_form), (following, following_old_form) in pairwise(sorted(group)):
+            if not (old_form and following_old_form):
+                raise S3Error("InvalidRequest", "Rules with the same destination need different priorities.")
+            if following.startswith(prefix):
+                raise S3Error(
+                    "InvalidRequest",
+                    f"The prefixes '{prefix}' and '{following}' overlap. Use Filter and Priority for such rules.",
+                )
 
 
 def _rule(element: Element, since: datetime, new_id: Callable[[], str]) -> ReplicationRule:

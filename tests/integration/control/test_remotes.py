@@ -16,7 +16,7 @@ from django.utils import timezone
 from control import deployment
 from control.deployment import Deployment, RegionalSide
 from control.models import AuditEntry, Remote, Tenant
-from control.subscriptions import open_remote, remote_names
+from control.subscriptions import open_remote, remote_ids
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.models import TaskRow
 from dataplane.tasks.registry import Postponed
@@ -46,7 +46,7 @@ def test_commands_lead_it_through_its_life(key_ring: KeyRing, tenant: Tenant, tm
     secret.write_text("other")
     run("update", *named, "--secret-key-file", str(secret), "--url", "http://10.0.0.1:9000")
     assert open_remote(tenant.pk, "offsite", key_ring) == ("http://10.0.0.1:9000", "us-east-1", "AK", "other")
-    assert [each["name"] for each in run("list", "--tenant-name", "acme")] == remote_names(tenant.pk) == ["offsite"]
+    assert [each["name"] for each in run("list", "--tenant-name", "acme")] == list(remote_ids(tenant.pk)) == ["offsite"]
     for wrong in (("--url", "ftp://x", *keys), ("--url", "http://x/?a=b", *keys), ("--url", "http://x:1", *keys)):
         with pytest.raises(CommandError):  # the last one has a name that is taken
             run("create", *named, *wrong)

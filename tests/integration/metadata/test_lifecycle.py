@@ -13,8 +13,10 @@ from dataplane import failpoints
 from dataplane.contracts import BucketRecord, Deleted, DeleteItem, ObjectAttributes, Versioning
 from dataplane.jobs.cleanup.lifecycle import NAME, Lifecycle, Reach
 from dataplane.jobs.leased import LeaseKeeper, LeaseLostError
+from dataplane.jobs.replication import key_task
 from dataplane.jobs.scans.passes import PassKeeper, request_pass
 from dataplane.lifecycle.document import write_configuration
+from dataplane.lifecycle.replication import Replication, ReplicationRule
 from dataplane.lifecycle.rules import (
     Calendar,
     Configuration,
@@ -28,6 +30,7 @@ from dataplane.metadata.listings.inventory import Inventory
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.tasks.lease_rows import LeaseRows
+from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.metadata.uploads.upload_upkeep import UploadUpkeep
 from dataplane.metadata.versions.expiry import Change, ExpiryRows
 from tests.support.metadata import (
@@ -53,6 +56,7 @@ class Rules:
 
     def __init__(self) -> None:
         self.buckets: dict[int, tuple[BucketRecord, str]] = {}
+        self.replications: dict[int, Replication] = {}
         self.looks = 0
         self.meanwhile: Callable[[], Awaitable[object]] | None = None
 
@@ -66,6 +70,9 @@ class Rules:
         if self.looks == 2 and self.meanwhile is not None:
             await self.meanwhile()
         return next((self.buckets[number] for number in sorted(self.buckets) if number >= bucket_id), None)
+
+    async def replication(self, bucket_id: int) -> Replication | None:
+        return self.replications.get(bucket_id)
 
 
 class Bench:
@@ -359,3 +366,59 @@ async def test_a_bucket_that_is_gone_does_not_stop_the_pass(bench: Bench) -> Non
     rows(bench.url, "UPDATE bucket_state SET deleted = true WHERE bucket_id = %s RETURNING 1", [gone.id])
     bench.rules.put(gone, EXPIRE_ALL)
     assert await bench.carry_out(bucket, EXPIRE_ALL) == {"object": 1}
+
+
+def replicating(bench: Bench, bucket: BucketRecord, prefix: str) -> None:
+    rule = ReplicationRule("r", True, Filter(prefix), "copies", datetime(2020, 1, 1, tzinfo=UTC), markers=True)
+    bench.rules.replications[bucket.id] = Replication((rule,), "")
+
+
+def set_status(bench: Bench, bucket: BucketRecord, key: str, status: str) -> None:
+    query = "UPDATE object_version SET replication = %s WHERE bucket_id = %s AND key = %s RETURNING 1"
+    assert rows(bench.url, query, [status, bucket.id, key])
+
+
+@pytest.mark.parametrize(
+    ("rule", "outcome"),
+    [
+        (EXPIRE_ALL, "object"),
+        (PAST_ONES, "version"),
+        (Rule("cold", True, ALL, transitions=(Transition("GLACIER_IR", days=1),)), "moved"),
+    ],
+)
+async def test_rules_wait_for_replication(bench: Bench, rule: Rule, outcome: str) -> None:
+    bucket = make_bucket(bench.url, Versioning.ENABLED)
+    replicating(bench, bucket, "r/")
+    for key in ("r/new", "r/failed", "r/changed", "r/completed", "r/replica", "uncovered") * 2:
+        await bench.put(bucket, key)
+    rows(bench.url, "UPDATE object_version SET size = 200000 WHERE bucket_id = %s RETURNING 1", [bucket.id])
+    for key, status in (
+        ("failed", "FAILED"),
+        ("changed", "COMPLETED"),
+        ("completed", "COMPLETED"),
+        ("replica", "REPLICA"),
+    ):
+        set_status(bench, bucket, f"r/{key}", status)
+    for version in (await bench.store.list_versions(bucket, prefix="r/changed")).versions:
+        await bench.store.put_tags(bucket, version.key, version.version_id, {"a": "b"})
+    bench.age(bucket)
+    assert await bench.carry_out(bucket, rule) == {outcome: 3, "unreplicated": 3}
+    del bench.rules.replications[bucket.id]
+    assert await bench.carry_out(bucket, rule) == {outcome: 3}
+
+
+async def test_a_delete_marker_stays_until_it_is_replicated_unless_a_rule_wrote_it(bench: Bench) -> None:
+    bucket = make_bucket(bench.url, Versioning.ENABLED)
+    replicating(bench, bucket, "")
+    await bench.store.delete(bucket, [DeleteItem(key) for key in ("failed", "queued", "of-an-old-rule")])
+    set_status(bench, bucket, "failed", "FAILED")
+    await TaskRows(bench.store.pool, "").enqueue([key_task(bucket.id, "queued")])
+    expired = await bench.put(bucket, "expired")
+    set_status(bench, bucket, "expired", "COMPLETED")
+    bench.age(bucket)
+    await bench.store.delete(bucket, [DeleteItem("new")])
+    await bench.carry_out(bucket, Rule("r", True, Filter("expired"), expiration=AT_ONCE))
+    await bench.store.delete(bucket, [DeleteItem("expired", expired)])
+    markers = Rule("markers", True, ALL, expiration=Expiration(expired_marker=True))
+    assert await bench.carry_out(bucket, markers) == {"marker": 2, "unreplicated": 3}
+    assert [key for key, _ in await bench.versions(bucket)] == ["failed", "new", "queued"]

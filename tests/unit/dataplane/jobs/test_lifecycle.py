@@ -32,6 +32,9 @@ class Asked:
         bucket = BucketRecord(7, "b", 1, "acme", "local", datetime.now(UTC))
         return (bucket, self.text) if self.text and bucket_id <= bucket.id else None
 
+    async def replication(self, bucket_id: int) -> None:
+        return None
+
 
 def job(asked: Asked, clock: ManualClock, day_seconds: float = 86400.0) -> Lifecycle:
     rows = MemoryPassRows()

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import json
 from datetime import UTC, datetime, timedelta
 
+import pytest
+
+from dataplane.contracts import BucketRecord
 from dataplane.lifecycle.replication import (
     Replication,
     ReplicationRule,
+    adds_existing,
     read_replication,
     replacing,
     write_replication,
@@ -62,3 +67,46 @@ def test_rules_come_back_as_they_were_stored() -> None:
 
 def test_documents_that_nobody_checked_have_no_rules() -> None:
     assert read_replication("<?xml version='1.0'?><ReplicationConfiguration/>") is None
+
+
+def test_older_nodes_can_read_rules_with_a_mandate_and_ids_and_the_reverse() -> None:
+    replication = Replication((rule("a", destination_id=7),), "", {"actor": "app:acme/copier"})
+    stored = json.loads(write_replication(replication))
+    assert read_replication(json.dumps(stored)) == replication
+    # Older nodes pass the fields of a rule to a constructor, and read only these two fields of the document.
+    assert set(stored["rules"][0]) == {
+        "id",
+        "enabled",
+        "filter",
+        "bucket",
+        "since",
+        "priority",
+        "markers",
+        "storage_class",
+    }
+    old = json.dumps({name: stored[name] for name in ("rules", "document")})
+    assert read_replication(old) == Replication((rule("a"),), "")
+
+
+@pytest.mark.parametrize(
+    ("destination_id", "tenant_id", "created", "accepted"),
+    [
+        (7, 2, NOW - HOUR, True),
+        (6, 1, NOW - HOUR, False),
+        (None, 1, NOW + HOUR, True),
+        (None, 2, NOW - HOUR, True),
+        (None, 2, NOW + HOUR, False),
+    ],
+)
+def test_which_bucket_of_the_name_is_the_destination(
+    destination_id: int | None, tenant_id: int, created: datetime, accepted: bool
+) -> None:
+    source, candidate = BucketRecord(1, "source", 1, "", "", NOW), BucketRecord(7, "copy", tenant_id, "", "", created)
+    assert rule("a", destination_id=destination_id).is_destination(candidate, source) == accepted
+
+
+def test_only_a_new_destination_for_existing_objects_needs_completed_versions_checked() -> None:
+    former = Replication((rule("a", existing=True, destination_id=1),), "")
+    assert not adds_existing(former, Replication((*former.rules, rule("b", "other")), ""))
+    assert adds_existing(former, Replication((*former.rules, rule("b", "other", existing=True)), ""))
+    assert adds_existing(former, Replication((rule("a", existing=True, destination_id=2),), ""))

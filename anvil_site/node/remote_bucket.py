@@ -1,0 +1,147 @@
+"""A bucket at a remote: finds replicas and changes their attributes with ordinary S3 requests."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Mapping
+from datetime import UTC, datetime
+from typing import Final
+from urllib.parse import unquote_plus
+from xml.etree.ElementTree import Element
+from xml.sax.saxutils import escape
+
+from anvil_site.node.remote_requests import VERSION_ID, BucketRequests, RefusedError
+from anvil_site.node.remote_store import local_name, text_of
+from anvil_site.node.remote_uploads import put_object
+from dataplane.contracts import LockMode, Retention
+from dataplane.jobs.replication_attempt import Attempt
+from dataplane.jobs.replication_remote import UNVERSIONED, IsReplicated, ListedVersion, RemoteVersion, Written
+from dataplane.lifecycle.replica_state import Attributes
+from dataplane.lifecycle.replication import REPLICA_OF
+from dataplane.metadata.tasks.kinds import ReplicationStatus
+from dataplane.metadata.versions.version_ids import created_of
+
+_LISTED_AT_ONCE: Final = 200
+"""A page of this many versions with the longest keys fits the limit for a response."""
+_NO_ACLS: Final = ("AccessControlListNotSupported", "NotImplemented")
+
+
+class S3Bucket:
+    """Implements `dataplane.jobs.replication_remote.RemoteBucket`."""
+
+    def __init__(self, requests: BucketRequests) -> None:
+        self._requests = requests
+
+    async def find(self, key: str, version_id: str) -> RemoteVersion | None:
+        try:
+            headers = (await self._requests.send("HeadObject", "HEAD", key, {"versionId": version_id})).headers
+        except RefusedError as refusal:
+            if refusal.status == 403:
+                return RemoteVersion(version_id, None)
+            if refusal.status == 405:  # S3 answers so for a delete marker.
+                return RemoteVersion(version_id, Attributes())
+            if refusal.status in (400, 404):  # A store answers 400 for an id of another store's form.
+                return None
+            raise
+        if headers.get(VERSION_ID, UNVERSIONED) != version_id:  # A store without versioning ignores the id.
+            return None
+        is_anvils = created_of(version_id) is not None
+        is_original = is_anvils and headers.get("x-amz-replication-status") != ReplicationStatus.REPLICA
+        return RemoteVersion(version_id, _seen(headers), is_original)
+
+    async def versions(self, key: str) -> AsyncIterator[ListedVersion]:
+        query = {"versions": "", "prefix": key, "encoding-type": "url", "max-keys": str(_LISTED_AT_ONCE)}
+        while True:
+            try:
+                page = (await self._requests.send("ListObjectVersions", "GET", "", query)).root
+            except RefusedError as refusal:
+                if refusal.status == 501:  # A store without versioning overwrites the replica.
+                    return
+                raise
+            if page is None:
+                raise self._requests.not_s3("ListObjectVersions")
+            decode = unquote_plus if text_of(page, "EncodingType") == "url" else str
+            entries = [entry for entry in page if local_name(entry) in ("Version", "DeleteMarker")]
+            of_key = [entry for entry in entries if decode(text_of(entry, "Key")) == key]
+            for entry in of_key:
+                yield self._listed(entry)
+            following = text_of(page, "NextVersionIdMarker")
+            is_last = text_of(page, "IsTruncated") != "true" or len(of_key) < len(entries)
+            if is_last or following == query.get("version-id-marker"):
+                return
+            query |= {"key-marker": decode(text_of(page, "NextKeyMarker")), "version-id-marker": following}
+
+    def _listed(self, entry: Element) -> ListedVersion:
+        try:
+            modified = datetime.fromisoformat(text_of(entry, "LastModified")).astimezone(UTC)
+            size = int(text_of(entry, "Size") or 0)
+        except ValueError:
+            raise self._requests.not_s3("ListObjectVersions") from None
+        version_id, etag = text_of(entry, "VersionId") or UNVERSIONED, text_of(entry, "ETag").strip('"')
+        return ListedVersion(version_id, modified, local_name(entry) == "DeleteMarker", etag, size)
+
+    async def is_deleted(self, key: str) -> bool:
+        try:
+            await self._requests.send("HeadObject", "HEAD", key)
+        except RefusedError as refusal:
+            if refusal.status == 404:
+                return True
+            raise
+        return False
+
+    async def put(self, attempt: Attempt, storage_class: str, is_replicated: IsReplicated) -> Written:
+        try:
+            if attempt.source is not None:
+                return await put_object(self._requests, attempt, attempt.source, storage_class, is_replicated)
+            headers = {REPLICA_OF: attempt.replica_id}
+            answer = await self._requests.send("DeleteObject", "DELETE", attempt.key, headers=headers)
+        except RefusedError as refusal:
+            if refusal.code == "PreconditionFailed":  # Another Anvil has the version from an earlier attempt.
+                return Written(None)
+            raise
+        return Written(answer.headers.get(VERSION_ID) or UNVERSIONED)
+
+    async def put_tags(self, key: str, version_id: str, tags: Mapping[str, str]) -> None:
+        query = _about("tagging", version_id)
+        pairs = "".join(f"<Tag><Key>{escape(k)}</Key><Value>{escape(v)}</Value></Tag>" for k, v in tags.items())
+        await self._requests.put_document(
+            "PutObjectTagging", key, query, f"<Tagging><TagSet>{pairs}</TagSet></Tagging>"
+        )
+
+    async def put_legal_hold(self, key: str, version_id: str, *, on: bool) -> None:
+        document = f"<LegalHold><Status>{'ON' if on else 'OFF'}</Status></LegalHold>"
+        try:
+            await self._requests.put_document("PutObjectLegalHold", key, _about("legal-hold", version_id), document)
+        except RefusedError as refusal:
+            if on or refusal.code not in ("InvalidRequest", "NotImplemented"):  # Without object lock, nothing is held.
+                raise
+
+    async def put_retention(self, key: str, version_id: str, retention: Retention, *, bypass_governance: bool) -> None:
+        until = retention.until.isoformat()
+        document = f"<Retention><Mode>{retention.mode}</Mode><RetainUntilDate>{until}</RetainUntilDate></Retention>"
+        headers = {"x-amz-bypass-governance-retention": "true"} if bypass_governance else {}
+        await self._requests.put_document("PutObjectRetention", key, _about("retention", version_id), document, headers)
+
+    async def put_acl(self, key: str, version_id: str, canned: str) -> bool:
+        headers = {"x-amz-acl": canned or "private"}
+        try:
+            await self._requests.send("PutObjectAcl", "PUT", key, _about("acl", version_id), headers=headers)
+        except RefusedError as refusal:
+            if canned and (refusal.status == 403 or refusal.code in _NO_ACLS):
+                return False
+            if refusal.code not in _NO_ACLS:  # Without ACLs, no object is public by its own.
+                raise
+        return True
+
+
+def _about(subresource: str, version_id: str) -> dict[str, str]:
+    return {subresource: "", "versionId": version_id}
+
+
+def _seen(headers: Mapping[str, str]) -> Attributes:
+    try:
+        until = datetime.fromisoformat(headers["x-amz-object-lock-retain-until-date"]).astimezone(UTC)
+        retention = Retention(LockMode(headers["x-amz-object-lock-mode"]), until)
+    except (KeyError, ValueError):
+        retention = None
+    tags = "" if headers.get("x-amz-tagging-count", "0") == "0" else "unknown"
+    return Attributes(headers.get("x-amz-object-lock-legal-hold") == "ON", retention, tags=tags)

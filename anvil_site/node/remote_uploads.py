@@ -1,0 +1,198 @@
+"""Uploads the replica of an object to a remote, in the original's parts, so that it gets the same ETag."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import asdict
+from datetime import UTC, datetime
+from typing import Final
+from urllib.parse import quote, urlencode
+from xml.sax.saxutils import escape
+
+from anvil_site.node.remote_requests import VERSION_ID, BucketRequests, RefusedError
+from anvil_site.node.remote_store import Answer
+from dataplane.contracts import Checksum, ChecksumAlgorithm, ObjectVersion
+from dataplane.errors import BrokenLink
+from dataplane.jobs.replication_attempt import Attempt, NotReplicatedError
+from dataplane.jobs.replication_remote import UNVERSIONED, IsReplicated, Written
+from dataplane.lifecycle.replication import REPLICA_CHECKSUM, REPLICA_OF
+from dataplane.objects.checksums import can_be, of_parts
+from s3gateway.http.headers import EXTRACT_METADATA
+from s3gateway.operations.links import LINK, is_link, target_name
+
+LARGE_BYTES: Final = 1 << 20
+"""From this size on, it is worth a request to ask whether another Anvil has the version already."""
+INERT: Final = "anvil-inert-"
+"""The prefix for a metadata name that the remote would act on."""
+_MD5: Final = re.compile("[0-9a-f]{32}")
+_HEADERS: Final = {
+    "content_type": "content-type",
+    "content_encoding": "content-encoding",
+    "content_disposition": "content-disposition",
+    "content_language": "content-language",
+    "cache_control": "cache-control",
+    "expires": "expires",
+    "website_redirect": "x-amz-website-redirect-location",
+}
+
+
+async def put_object(
+    requests: BucketRequests, attempt: Attempt, source: ObjectVersion, storage_class: str, is_replicated: IsReplicated
+) -> Written:
+    key, replica_id = attempt.key, attempt.replica_id
+    if source.size >= LARGE_BYTES and (await _head(requests, key, replica_id)).get(VERSION_ID) == replica_id:
+        return Written(None)
+    commands = await _commands(attempt, source, is_replicated)
+    omitted = [f"The metadata {name!r} was stored as {INERT + name!r}, so that it has no effect." for name in commands]
+    headers = _headers(source, storage_class, commands)
+    if not source.parts:
+        headers |= {REPLICA_OF: replica_id, **_proof(source.etag, _sent(source.checksum))}
+        body = attempt.delegate.read(source, 0, source.size)
+        answer = await requests.send("PutObject", "PUT", key, headers=headers, body=body, size=source.size)
+        return Written(answer.headers.get(VERSION_ID) or UNVERSIONED, tuple(omitted))
+    answer, has_checksum = await _put_parts(requests, attempt, source, headers)
+    if not has_checksum:
+        omitted.append("The replica lacks the original's additional checksum, which the remote does not keep.")
+    return Written(await _completed_version(requests, attempt, answer), tuple(omitted))
+
+
+async def _commands(attempt: Attempt, source: ObjectVersion, is_replicated: IsReplicated) -> list[str]:
+    """Return the metadata names on which the remote would act with the rights of the remote's credential.
+
+    A link stays a link only if its target is replicated too. Any other key at the remote is not the writer's to expose.
+    """
+    commands = [EXTRACT_METADATA] if EXTRACT_METADATA in source.user_metadata else []
+    if is_link(source):
+        with suppress(BrokenLink):
+            if await is_replicated(*target_name(attempt.bucket.name, attempt.key, source.user_metadata)):
+                return commands
+        commands.append(LINK)
+    return commands
+
+
+async def _put_parts(
+    requests: BucketRequests, attempt: Attempt, source: ObjectVersion, headers: Mapping[str, str]
+) -> tuple[Answer, bool]:
+    """Return the response to the completion, and whether the replica has the original's checksum."""
+    key, checksum = attempt.key, _sent(source.checksum)
+    upload, by_parts = await _create_upload(requests, source, headers)
+    closing = {REPLICA_OF: attempt.replica_id}
+    if checksum is not None and by_parts:
+        closing["x-amz-checksum-type"] = checksum.type.value
+    elif checksum is not None and not _follows_from_parts(source):
+        closing[REPLICA_CHECKSUM] = f"{checksum.algorithm.value}:{checksum.value}"
+    try:
+        start, lines = 0, []
+        for part in source.parts:
+            sent = part.checksum if by_parts else None
+            answer = await requests.send(
+                "UploadPart",
+                "PUT",
+                key,
+                {"partNumber": str(part.number), **upload},
+                headers=_proof(part.etag, sent),
+                body=attempt.delegate.read(source, start, start + part.size),
+                size=part.size,
+            )
+            proof = "" if sent is None else f"<{_element(sent)}>{sent.value}</{_element(sent)}>"
+            etag = escape(answer.headers.get("etag", ""))
+            lines.append(f"<Part><PartNumber>{part.number}</PartNumber><ETag>{etag}</ETag>{proof}</Part>")
+            start += part.size
+        document = f"<CompleteMultipartUpload>{''.join(lines)}</CompleteMultipartUpload>".encode()
+        done = await requests.send("CompleteMultipartUpload", "POST", key, upload, headers=closing, body=document)
+    except BaseException:
+        with suppress(NotReplicatedError):  # The first failure is the one to report.
+            await asyncio.shield(requests.send("AbortMultipartUpload", "DELETE", key, upload))
+        raise
+    if not done.text("ETag"):
+        raise requests.not_s3("CompleteMultipartUpload")
+    return done, checksum is None or by_parts or done.text(_element(checksum)) == checksum.value
+
+
+async def _create_upload(
+    requests: BucketRequests, source: ObjectVersion, headers: Mapping[str, str]
+) -> tuple[dict[str, str], bool]:
+    """Return the query that names the upload, and whether its parts are sent with their checksums."""
+    checksum, answer = _sent(source.checksum), None
+    if checksum is not None and _follows_from_parts(source):
+        asked = {
+            "x-amz-checksum-algorithm": checksum.algorithm.value.upper(),
+            "x-amz-checksum-type": checksum.type.value,
+        }
+        try:
+            answer = await requests.send(
+                "CreateMultipartUpload", "POST", source.key, {"uploads": ""}, headers={**headers, **asked}
+            )
+        except RefusedError as refusal:
+            if refusal.status not in (400, 501):  # These may mean that the remote does not know the algorithm.
+                raise
+    by_parts = answer is not None
+    answer = answer or await requests.send(
+        "CreateMultipartUpload", "POST", source.key, {"uploads": ""}, headers=headers
+    )
+    if not (upload_id := answer.text("UploadId")):
+        raise requests.not_s3("CreateMultipartUpload")
+    return {"uploadId": upload_id}, by_parts
+
+
+def _follows_from_parts(source: ObjectVersion) -> bool:
+    """Return whether an upload can produce the object's checksum. A copy with a new algorithm keeps its old parts."""
+    checksum = source.checksum
+    if checksum is None or not can_be(checksum.algorithm, checksum.type):
+        return False
+    return of_parts(checksum.algorithm, checksum.type, source.parts) is not None
+
+
+async def _completed_version(requests: BucketRequests, attempt: Attempt, answer: Answer) -> str:
+    """Return the new version's id. A store that sends its headers before a slow completion ends cannot name it."""
+    if version_id := answer.headers.get(VERSION_ID):
+        return version_id
+    for named in (attempt.replica_id, None):
+        found = await _head(requests, attempt.key, named)
+        if found.get("etag") == answer.text("ETag"):
+            return found.get(VERSION_ID) or UNVERSIONED
+    return UNVERSIONED
+
+
+async def _head(requests: BucketRequests, key: str, version_id: str | None) -> Mapping[str, str]:
+    try:
+        return (await requests.send("HeadObject", "HEAD", key, {"versionId": version_id} if version_id else {})).headers
+    except RefusedError:
+        return {}
+
+
+def _element(checksum: Checksum) -> str:
+    return f"Checksum{checksum.algorithm.value.upper()}"
+
+
+def _proof(etag: str, checksum: Checksum | None) -> dict[str, str]:
+    """Return the headers with which the remote verifies the bytes."""
+    headers = {} if checksum is None else {f"x-amz-checksum-{checksum.algorithm.value}": checksum.value}
+    if _MD5.fullmatch(etag):
+        headers["content-md5"] = base64.b64encode(bytes.fromhex(etag)).decode()
+    return headers
+
+
+def _sent(checksum: Checksum | None) -> Checksum | None:
+    """Leave out CRC64NVME, which a store either computes by default or does not know."""
+    return None if checksum is None or checksum.algorithm is ChecksumAlgorithm.CRC64NVME else checksum
+
+
+def _headers(source: ObjectVersion, storage_class: str, commands: list[str]) -> dict[str, str]:
+    headers = {_HEADERS[name]: value for name, value in asdict(source.headers).items() if value}
+    for name, value in source.user_metadata.items():
+        headers[f"x-amz-meta-{INERT if name in commands else ''}{name}"] = value
+    if source.tags:
+        headers["x-amz-tagging"] = urlencode(source.tags, quote_via=quote)
+    if (storage_class := storage_class or source.storage_class) != "STANDARD":
+        headers["x-amz-storage-class"] = storage_class
+    if source.retain_until is not None and source.retain_until > datetime.now(UTC):
+        headers["x-amz-object-lock-mode"] = source.lock_mode
+        headers["x-amz-object-lock-retain-until-date"] = source.retain_until.isoformat()
+    if source.legal_hold:
+        headers["x-amz-object-lock-legal-hold"] = "ON"
+    return headers

@@ -1,0 +1,121 @@
+"""Replication runs with the rights of whoever put the rules, goes only where they were put for, and shows failures."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from tests.support.bucket_policies import hold_policy, statement
+from tests.support.identities import allow, document, new_user, settles
+from tests.support.remotes import Remote
+from tests.support.requests.replication import is_public, replicate, rule, status, wait_for, with_markers
+from tests.support.s3_node import S3Node
+
+pytestmark = pytest.mark.slow
+
+ENABLED = {"Status": "Enabled"}
+
+
+def keys(s3: Any, bucket: str) -> list[str]:
+    return [each["Key"] for each in s3.list_objects_v2(Bucket=bucket).get("Contents", ())]
+
+
+def test_a_reused_name_is_not_the_destination(
+    s3_node: S3Node, s3: Any, versioned: str, target: str, locked: str
+) -> None:
+    stranger, remote, far = s3_node.other.s3(), Remote(s3_node, s3_node.main), f"far-{target}"
+    s3.create_bucket(Bucket=far)
+    replicate(s3, versioned, rule(target))
+    replicate(s3, locked, with_markers(remote.arn(far)))
+    s3.delete_bucket(Bucket=target)
+    stranger.create_bucket(Bucket=target)
+    stranger.put_bucket_versioning(Bucket=target, VersioningConfiguration=ENABLED)
+    stranger.put_bucket_acl(Bucket=target, ACL="public-read-write")
+    remote.delete()
+    Remote(s3_node, s3_node.main, remote.name)
+    for source in (versioned, locked):
+        s3.put_object(Bucket=source, Key="secret")
+    for source in (versioned, locked):
+        wait_for(s3, source, "FAILED", "secret")
+    assert (keys(stranger, target), keys(s3, far)) == ([], [])
+
+    replicate(s3, locked, with_markers(remote.arn(far)))
+    wait_for(s3, locked, "COMPLETED", "secret")
+    assert keys(s3, far) == ["secret"]
+
+
+def test_rights_are_checked_for_each_copy(s3_node: S3Node, s3: Any, versioned: str, target: str) -> None:
+    actions = ("s3:PutReplicationConfiguration", "s3:GetObjectVersionForReplication", "s3:Replicate*", "s3:ListBucket")
+    name, author = new_user(s3_node, document(allow(*actions)))
+    settles(author, "GET", f"/{versioned}", 200)
+    replicate(author.s3(), versioned, with_markers(target))
+    s3.put_object(Bucket=target, Key="theirs")
+    hold_policy(
+        s3_node,
+        target,
+        statement(target, "s3:ReplicateObject", "/closed/*", Effect="Deny"),
+        statement(target, "s3:ReplicateDelete", Effect="Deny"),
+    )
+    hold_policy(s3_node, versioned, statement(versioned, "s3:GetObjectVersionForReplication", "/hid*", Effect="Deny"))
+    s3.delete_object(Bucket=versioned, Key="theirs")
+    s3.put_object(Bucket=versioned, Key="theirs", Body=b"after the marker")
+    for key in ("closed/a", "hidden", "open"):
+        s3.put_object(Bucket=versioned, Key=key)
+    wait_for(s3, versioned, "COMPLETED", "open", "theirs")
+    wait_for(s3, versioned, "FAILED", "closed/a", "hidden")
+    assert keys(s3, target) == ["open", "theirs"]
+    assert "DeleteMarkers" not in s3.list_object_versions(Bucket=target)
+
+    iam = s3_node.main.client("iam")
+    for policy in iam.list_user_policies(UserName=name)["PolicyNames"]:
+        iam.delete_user_policy(UserName=name, PolicyName=policy)
+    settles(author, "GET", f"/{versioned}", 403)
+    s3.put_object(Bucket=versioned, Key="revoked")
+    wait_for(s3, versioned, "FAILED", "revoked")
+
+
+def test_the_destinations_settings_apply_and_the_status_says_what_is_missing(
+    s3_node: S3Node, s3: Any, versioned: str, target: str, key: dict[str, Any]
+) -> None:
+    default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": key["arn"]}}
+    s3.put_bucket_encryption(Bucket=target, ServerSideEncryptionConfiguration={"Rules": [default]})
+    s3.put_public_access_block(Bucket=target, PublicAccessBlockConfiguration={"BlockPublicAcls": True})
+    hold_policy(s3_node, versioned, statement(versioned, "s3:PutObject", "/guest-*"))
+    replicate(s3, versioned, rule(target))
+    s3.put_object(Bucket=versioned, Key="public", Body=b"text", ACL="public-read")
+    s3.put_object(Bucket=versioned, Key="sealed", ServerSideEncryption="aws:kms", SSEKMSKeyId=key["arn"])
+    s3_node.other.s3().put_object(Bucket=versioned, Key="guest-offer", Body=b"secret")
+    assert status(s3, versioned, "sealed") == "FAILED"
+    wait_for(s3, versioned, "COMPLETED", "public")
+    wait_for(s3_node.other.s3(), versioned, "FAILED", "guest-offer")
+    replica = s3.get_object(Bucket=target, Key="public")
+    assert (replica["SSEKMSKeyId"], replica["Body"].read()) == (key["arn"], b"text")
+    assert not is_public(s3, target, "public")
+    assert keys(s3, target) == ["public"]
+
+    problems = s3_node.manage("replication_status", "--bucket", versioned, "--problems")
+    assert [(each["key"], each["status"]) for each in problems] == [
+        ("guest-offer", "FAILED"),
+        ("public", "COMPLETED"),
+        ("sealed", "FAILED"),
+    ]
+    for problem, cause in zip(problems, ("another tenant", "BlockPublicAcls", "SSE-KMS"), strict=True):
+        assert cause in problem["reason"]
+    assert "guest-offer" not in "".join(line for line in s3_node.process.log.read_text().splitlines() if "Task" in line)
+
+
+def test_a_paused_remote_holds_back_only_its_own_replicas(
+    s3_node: S3Node, s3: Any, versioned: str, target: str, locked: str
+) -> None:
+    remote = Remote(s3_node, s3_node.main)
+    replicate(s3, versioned, with_markers(remote.arn(locked)), rule(target))
+    remote.update(paused=True)
+    s3.put_object(Bucket=versioned, Key="a")
+    wait_for(s3, target, "REPLICA", "a")
+    shown = s3_node.manage("replication_status", "--bucket", versioned)
+    assert (shown["paused_remotes"], shown["keys_waiting"], shown["versions_failed"]) == ([remote.name], 1, 0)
+    assert (status(s3, versioned, "a"), keys(s3, locked)) == ("PENDING", [])
+    remote.update(paused=False)
+    wait_for(s3, versioned, "COMPLETED", "a")
+    assert keys(s3, locked) == ["a"]
