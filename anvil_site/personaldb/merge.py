@@ -34,7 +34,7 @@ from dataplane.personaldb.tables import (
     put_row,
     references,
 )
-from dataplane.personaldb.values import Row, equal, name_of, selected
+from dataplane.personaldb.values import Row, equal, is_identical, name_of, selected
 
 _LEFT_OUT: Final = "it breaks a constraint together with rows of others: left out"
 
@@ -147,10 +147,10 @@ def _settle(database: apsw.Connection, table: Table, change: Change, policy: Pol
         row = change.new
     else:
         for place, (old, new) in enumerate(zip(change.old or row, change.new, strict=True)):
-            if new is apsw.no_change or new == row[place]:
+            if new is apsw.no_change or is_identical(new, row[place]):
                 continue
             kept, dropped = new, row[place]
-            if old != row[place] or change.operation == "INSERT":
+            if not is_identical(old, row[place]) or change.operation == "INSERT":
                 if policy is Policy.THEIRS:
                     kept, dropped = dropped, kept
                 yield Conflict(name, key, "changed here and by others", table.columns[place], kept, dropped)

@@ -24,6 +24,7 @@ _MADE_FIRST: Final = ("table", "index", "view", "trigger")
 _REFUSED: Final = frozenset(
     (apsw.SQLITE_ATTACH, apsw.SQLITE_DETACH, apsw.SQLITE_PRAGMA, apsw.SQLITE_CREATE_VTABLE, apsw.SQLITE_DROP_TABLE)
 )
+_NO_AFFINITY: Final = re.compile(r"^$|BLOB|^ANY$", re.IGNORECASE)
 _CONFLICT: Final = re.compile(r"\bCONFLICT\b", re.IGNORECASE)
 _TABLE_STATEMENTS: Final = (
     "SELECT sql FROM main.sqlite_schema WHERE type = 'table' "
@@ -51,6 +52,8 @@ class Table:
     """Whether it has generated columns besides."""
     settles_conflicts: bool
     """Whether a constraint may say ON CONFLICT: SQLite would then drop rows, or the transaction, without a word."""
+    compares_loosely: bool
+    """Whether SQL may take different values for equal: 1 and 1.0 in a column without affinity, or under a collation."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,7 +176,8 @@ def _tables(database: apsw.Connection) -> Iterator[tuple[str, Table]]:
             database.execute("SELECT sql FROM main.sqlite_schema WHERE type = 'table' AND name = ?", (name,))
         )
         settles = _CONFLICT.search(sql) is not None
-        yield name, Table(names, numbers, integer_key, may_lack_key, len(columns) < len(listed), settles)
+        loose = "COLLATE" in sql.upper() or any(_NO_AFFINITY.search(kind) for _, kind, *_ in columns)
+        yield name, Table(names, numbers, integer_key, may_lack_key, len(columns) < len(listed), settles, loose)
 
 
 def _pragma(database: apsw.Connection, name: str) -> int:

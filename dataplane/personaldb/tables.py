@@ -81,12 +81,12 @@ def difference(database: apsw.Connection, tables: Tables, touched: Touched | Non
     whole, found = [], []
     for name, table in tables.items():
         ranges = None if touched is None else touched.get(name, ())
-        if ranges is None and not table.has_generated:
+        if ranges is None and not (table.has_generated or table.compares_loosely):
             whole.append(name)
         elif ranges is None or ranges:
             found.append(_difference_of_rows(database, name, table, ranges))
     if whole:
-        found.append(_difference(database, "main", "agreed", whole))
+        found.append(_difference(database, whole))
     return joined([changes for changes in found if changes])
 
 
@@ -103,13 +103,13 @@ def joined(changesets: Sequence[bytes]) -> bytes:
         builder.close()
 
 
-def _difference(database: apsw.Connection, new: str, old: str, names: Iterable[str]) -> bytes:
-    session = apsw.Session(database, new)
+def _difference(database: apsw.Connection, names: Iterable[str]) -> bytes:
+    session = apsw.Session(database, "main")
     session.config(apsw.SQLITE_SESSION_OBJCONFIG_ROWID, 1)
     try:
         for name in names:
             session.attach(name)
-            session.diff(old, name)
+            session.diff("agreed", name)
         return session.changeset()
     finally:
         session.close()
@@ -135,6 +135,8 @@ class Scratch:
     same: str
     """Whether the row `o` is as the row `r`."""
     same_key: str
+    values: tuple[str, ...]
+    """The quoted names of the columns outside the primary key."""
 
     def differing(self, copy: str, file: str, other: str) -> str:
         """Adds the rows `r` of `file` that are not so in `other`. Conditions may follow."""
@@ -145,7 +147,21 @@ class Scratch:
         )
 
     def difference(self) -> bytes:
-        return _difference(self.database, "scratch_new", "scratch_old", [self.name])
+        """Record the statements that turn the old rows into the new ones. `Session.diff` takes 1 for 1.0."""
+        old, new = (f"{copy}.{name_of(self.name)}" for copy in ("scratch_old", "scratch_new"))
+        session = apsw.Session(self.database, "scratch_old")
+        try:
+            session.attach(self.name)
+            self.database.execute(
+                f"DELETE FROM {old} AS o WHERE NOT EXISTS (SELECT 1 FROM {new} r WHERE {self.same_key})"
+            )
+            if self.values:
+                assignments = ", ".join(f"{column} = r.{column}" for column in self.values)
+                self.database.execute(f"UPDATE {old} AS o SET {assignments} FROM {new} r WHERE {self.same_key}")
+            self.database.execute(f"INSERT OR IGNORE INTO {old} SELECT * FROM {new}")
+            return session.changeset()
+        finally:
+            session.close()
 
 
 def scratch(database: apsw.Connection, name: str, table: Table) -> Scratch:
@@ -153,10 +169,12 @@ def scratch(database: apsw.Connection, name: str, table: Table) -> Scratch:
     columns = ", ".join(map(name_of, table.columns))
     key = [name_of(table.columns[place]) for place in table.key]
     same_key = " AND ".join(f"o.{column} = r.{column} COLLATE BINARY" for column in key)
-    same = " AND ".join([same_key, *(f"o.{one} IS r.{one} COLLATE BINARY" for one in map(name_of, table.columns))])
+    values = tuple(column for column in map(name_of, table.columns) if column not in key)
+    identical = "(o.{0} IS r.{0} COLLATE BINARY AND typeof(o.{0}) = typeof(r.{0}))"
+    same = " AND ".join([same_key, *map(identical.format, values)])
     for copy in ("scratch_new", "scratch_old"):
         database.execute(f"CREATE TABLE {copy}.{name_of(name)} ({columns}, PRIMARY KEY ({', '.join(key)}))")
-    return Scratch(database, name, columns, same, same_key)
+    return Scratch(database, name, columns, same, same_key, values)
 
 
 def parts(changeset: bytes, most: int) -> Iterator[bytes]:

@@ -43,6 +43,11 @@ def _text(data: bytes) -> str | RawText:
         return RawText(data)
 
 
+def is_identical(one: Any, other: Any) -> bool:
+    """Return whether two values have the same type and value. Python and SQL both take 1 for 1.0."""
+    return type(one) is type(other) and bool(one == other)
+
+
 def name_of(text: str) -> str:
     """As SQL writes it."""
     return '"' + text.replace('"', '""') + '"'
