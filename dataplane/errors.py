@@ -489,8 +489,11 @@ class TooManyDocuments(OverLimit):
 
 
 class ObjectLocked(OverLimit):
-    def __init__(self, key: str, version_id: str) -> None:
-        super().__init__(f"Version {version_id!r} of {key!r} is protected by object lock.")
+    """`reason` explains a protection other than object lock."""
+
+    def __init__(self, key: str, version_id: str, reason: str = "") -> None:
+        super().__init__(reason or f"Version {version_id!r} of {key!r} is protected by object lock.")
+        self.reason = reason
         self.key = key
         self.version_id = version_id
 

@@ -239,7 +239,7 @@ TRANSLATIONS: dict[type[errors.DomainError], Callable[[Any], S3Error]] = {
     errors.TooManyBuckets: _plain("TooManyBuckets"),
     errors.TooManyDocuments: _plain("TooManyConfigurations"),
     errors.ObjectLocked: lambda error: S3Error(
-        "AccessDenied", "Access Denied because object protected by object lock."
+        "AccessDenied", error.reason or "Access Denied because object protected by object lock."
     ),
     errors.Overloaded: _plain("SlowDown"),
     errors.QuorumNotReached: _unavailable(

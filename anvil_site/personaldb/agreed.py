@@ -147,6 +147,11 @@ class AgreedCopy:
         ):
             yield number, Received(*entry)
 
+    def payload(self, number: int) -> bytes:
+        """Return the payload of an entry, or nothing if this device does not have it."""
+        rows = list(self.database.execute("SELECT payload FROM _anvil_entry WHERE number = ?", (number,)))
+        return bytes(rows[0][0]) if rows else b""
+
     def since_snapshot(self) -> tuple[int, int]:
         """Entries after the last snapshot that was made or tried, and their bytes."""
         ((count, size),) = list(

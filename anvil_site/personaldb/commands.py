@@ -1,4 +1,4 @@
-"""`anvil personaldb create`, `sync`, `watch`, `log`, `verify`, `restore` and `project`: what they print."""
+"""`anvil personaldb create`, `sync`, `watch`, `log`, `verify`, `repair`, `restore` and `project`: what they print."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ DAMAGED = 1
 
 def run(session: Session, arguments: Namespace) -> int | None:
     path = Path(arguments.file)
-    if arguments.verb in ("log", "verify", "restore") and not beside(path).exists():
+    if arguments.verb in ("log", "verify", "repair", "restore") and not beside(path).exists():
         raise CommandFailed(f"{path} belongs to no group: there is no {beside(path)}")
     match arguments.verb:
         case "create":
@@ -42,6 +42,8 @@ def run(session: Session, arguments: Namespace) -> int | None:
             _log(session, path, arguments.limit)
         case "verify":
             return _verify(session, path)
+        case "repair":
+            _repair(session, path, _group_of(session, path, arguments))
         case "restore":
             _restore(session, path, arguments)
         case "project":
@@ -63,6 +65,23 @@ def _project(session: Session, group: Group, definition: str) -> None:
         )
     if told["fault"]:
         raise CommandFailed(f"the files could not be written: {told['fault']}")
+
+
+def _repair(session: Session, path: Path, group: Group) -> None:
+    result = SharedFile(path, group).repair()
+    for conflict in result.conflicts:
+        session.output.result(_line(conflict), conflict=_fields(conflict))
+    session.output.result(
+        shown(f"{group.name}: objects checked: {result.checked}; repaired: {len(result.repaired)}"),
+        checked=result.checked,
+        repaired=result.repaired,
+        unavailable=result.unavailable,
+    )
+    if result.unavailable:
+        raise CommandFailed(
+            f"{path} has no copy of the damaged entries {', '.join(map(str, result.unavailable))}: run the repair on "
+            "a device that has them"
+        )
 
 
 def _restore(session: Session, path: Path, arguments: Namespace) -> None:

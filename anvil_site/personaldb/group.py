@@ -23,8 +23,15 @@ from dataplane.personaldb.entries import (
 )
 
 _MOVED: Final = "PreconditionFailed"
+_UNREADABLE: Final = ("NoSuchKey", "InvalidObjectState", "InvalidRequest")
+"""The object is missing, archived, or encrypted with a customer's key."""
 _BYTES_AT_ONCE: Final = 64 << 20
 """So much is fetched before it is looked at; a single entry may be larger."""
+_BEYOND_ANY: Final = 10**17
+
+
+class DamagedPayloadError(CommandFailed):
+    """The object of an entry is missing or has the wrong content."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,9 +65,12 @@ class Group:
     def create(self, schema: bytes) -> Head:
         return _head(json.loads(self._ask("PUT", f"/{self.name}", {"personaldb": ""}, body=schema).body))
 
+    def head(self) -> Head:
+        return self.entries(_BEYOND_ANY)[0]
+
     def entries(self, after: int) -> tuple[Head, list[Received]]:
         """Some of those that follow; none, beyond the head."""
-        answer = io.BytesIO(self._ask("GET", f"/{self.name}", {"personaldb": "", "after": str(after)}).body)
+        answer = self._page(after)
         head, found, size = _head(json.loads(answer.readline())), [], 0
         for entry in self._entries(answer):
             found.append(entry)
@@ -80,7 +90,7 @@ class Group:
             )
         if len(payload) > MAX_INLINE_BYTES or kind is Kind.SNAPSHOT:
             query["sha256"], body = sha256(payload), b""
-            self._ask("PUT", f"/{self.name}/{object_name(kind, query['sha256'])}", body=payload)
+            self.upload(kind, payload)
         try:
             answer = json.loads(self._ask("POST", f"/{self.name}", query, body=body).body)
         except Refused as refusal:
@@ -89,11 +99,33 @@ class Group:
             raise
         return Received(answer["statement"], base64.b64decode(answer["signature"]), payload)
 
+    def upload(self, kind: Kind, payload: bytes) -> None:
+        """Store a payload as an object. The checksum proves to the node that it may replace a damaged one."""
+        digest = sha256(payload)
+        headers = {"x-amz-checksum-sha256": base64.b64encode(bytes.fromhex(digest)).decode()}
+        self._ask("PUT", f"/{self.name}/{object_name(kind, digest)}", headers=headers, body=payload)
+
+    def object_statements(self) -> Iterator[Statement]:
+        """Yield the statements of all entries whose payload is an object."""
+        after, last = 0, self.head().index
+        while after < last:
+            answer = self._page(after)
+            last = min(last, _head(json.loads(answer.readline())).index)
+            while line := answer.readline():
+                entry, after = json.loads(line), after + 1
+                if entry["bytes"] is None:
+                    yield read_statement(entry["statement"])
+                else:
+                    answer.seek(entry["bytes"], io.SEEK_CUR)
+
     def projections(self, definition: bytes | None = None) -> dict[str, Any]:
         """Files that are derived from it, and the entry that they are at. `definition`: replaces them."""
         method = "GET" if definition is None else "PUT"
         answer = self._ask(method, f"/{self.name}", {"personaldb-projections": ""}, body=definition or b"")
         return dict(json.loads(answer.body))
+
+    def _page(self, after: int) -> io.BytesIO:
+        return io.BytesIO(self._ask("GET", f"/{self.name}", {"personaldb": "", "after": str(after)}).body)
 
     def _entries(self, answer: io.BytesIO) -> Iterator[Received]:
         while line := answer.readline():
@@ -106,15 +138,28 @@ class Group:
             yield Received(told["statement"], base64.b64decode(told["signature"]), payload)
 
     def payload(self, statement: Statement) -> bytes:
-        """Of one that is an object."""
+        """Download the object of an entry. Raises `DamagedPayloadError`."""
         body = b""
 
         def receive(reply: HTTPResponse) -> None:
             nonlocal body
             body = reply.read(MAX_PAYLOAD_BYTES)
 
-        self._ask("GET", f"/{self.name}/{object_name(statement.kind, statement.payload_hash)}", receive=receive)
-        return body
+        path = f"{self.name}/{object_name(statement.kind, statement.payload_hash)}"
+        try:
+            self._ask("GET", f"/{path}", receive=receive)
+        except Refused as refusal:
+            if refusal.code not in _UNREADABLE:
+                raise
+            problem = f"cannot be read ({refusal.code})"
+        else:
+            if sha256(body) == statement.payload_hash:
+                return body
+            problem = "does not have the content that was agreed"
+        raise DamagedPayloadError(
+            f"entry {statement.index}: the object {path} {problem}. Run `anvil personaldb repair` on a device that "
+            "has the entry"
+        )
 
 
 def _head(told: dict[str, Any]) -> Head:

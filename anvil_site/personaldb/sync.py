@@ -6,7 +6,7 @@ import fcntl
 import os
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
@@ -17,6 +17,7 @@ from anvil_site.personaldb.agreed import AgreedCopy, beside, make_agreed_copy, m
 from anvil_site.personaldb.checking import check_following
 from anvil_site.personaldb.group import Group, Head, Received
 from anvil_site.personaldb.merge import Conflict, Policy
+from anvil_site.personaldb.repair import Repair, repair_payloads
 from anvil_site.personaldb.restore import Moment, bring_back, write_former
 from anvil_site.personaldb.returning import flagged
 from anvil_site.personaldb.taking import open_live, take
@@ -36,7 +37,6 @@ from dataplane.personaldb.tables import parts
 _ATTEMPTS: Final = 100
 """To submit, while others are always quicker."""
 _WAIT_SECONDS: Final = 60.0
-_BEYOND_ANY: Final = 10**17
 LOOK_SECONDS: Final = 2.0
 """How often a watch looks for changes."""
 SNAPSHOT_ENTRIES: Final = 1024
@@ -100,6 +100,19 @@ class SharedFile:
                 agreed.close()
             return replace(self._sync(Policy.MINE), received=before.received, conflicts=before.conflicts)
 
+    def repair(self) -> Repair:
+        """Upload damaged payloads again. A damaged snapshot is replaced by a new one, after a sync."""
+        with _alone(self._path):
+            with closing(AgreedCopy(beside(self._path))) as agreed:
+                result = repair_payloads(agreed, self._group)
+            if result.damaged_snapshot is not None:
+                result.conflicts = self._sync(Policy.MINE).conflicts
+                with closing(AgreedCopy(beside(self._path))) as agreed:
+                    if not self._submit(agreed, Kind.SNAPSHOT, snapshot_of(agreed)):
+                        raise CommandFailed("the group changed while a new snapshot was made: try again")
+                result.repaired.append(result.damaged_snapshot)
+            return result
+
     def write_former(self, moment: Moment, path: Path) -> int:
         """Into a new file. Which entry was the last then."""
         agreed = AgreedCopy(beside(self._path))
@@ -115,7 +128,7 @@ class SharedFile:
                 version = self._version()
                 report = self.sync(policy)
                 yield report
-                while version == self._version() and self._group.entries(_BEYOND_ANY)[0].index == report.index:
+                while version == self._version() and self._group.head().index == report.index:
                     time.sleep(LOOK_SECONDS)
             except RefusedAlways:
                 raise
@@ -134,8 +147,7 @@ class SharedFile:
 
     def _join(self) -> None:
         """Begins the agreed copy with the newest snapshot, or with the first schema."""
-        head, _ = self._group.entries(_BEYOND_ANY)
-        start = head.snapshot or 1
+        start = self._group.head().snapshot or 1
         head, (first, *_) = self._group.entries(start - 1)
         statement, previous = read_statement(first.statement), GENESIS
         if statement.kind is Kind.SNAPSHOT:

@@ -86,7 +86,7 @@ def _add_shared(own: dict[str, argparse.ArgumentParser]) -> None:
 
 
 def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:
-    names = "create|sync|watch|log|verify|restore|project"
+    names = "create|sync|watch|log|verify|repair|restore|project"
     verbs = personaldb.add_subparsers(dest="verb", required=True, metavar=names)
     own = {}
     for name, text in (
@@ -95,13 +95,14 @@ def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:
         ("watch", "sync whenever something changes, here or in the group, without end"),
         ("log", "print what was agreed, and who changed it"),
         ("verify", "check the whole history and its certificates, offline"),
+        ("repair", "upload the group's missing or damaged objects again from this device"),
         ("restore", "bring rows back as they were, in a new file or for everybody"),
         ("project", "keep read-only files with some tables, columns and rows in the group's bucket"),
     ):
         own[name] = verbs.add_parser(name, help=text, description=f"{text[0].upper()}{text[1:]}.", allow_abbrev=False)
         own[name].add_argument("file", help="a SQLite file; FILE-anvil beside it is what was last agreed")
         own[name].add_argument("--json", action="store_true", help="one JSON object on each line")
-    for name in ("create", "sync", "watch", "restore", "project"):
+    for name in ("create", "sync", "watch", "repair", "restore", "project"):
         own[name].add_argument(
             "--group", required=name == "create", metavar="BUCKET/GROUP", help="or ALIAS:BUCKET/GROUP"
         )

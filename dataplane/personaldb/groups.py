@@ -19,7 +19,7 @@ from dataplane.errors import AlreadyExists, InvalidArgument, PreconditionFailed
 from dataplane.forks.answers import Limits, ask
 from dataplane.forks.nursery import Nursery
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.metadata.personaldb.group_rows import Group, GroupRows, StoredEntry
+from dataplane.metadata.personaldb.group_rows import Group, GroupRows, PayloadObject, StoredEntry
 from dataplane.metadata.personaldb.head_rows import HeadRows
 from dataplane.metadata.personaldb.key_rows import KeyRows
 from dataplane.personaldb.entries import GENESIS, ROWS, Kind, Statement, read_statement, sha256
@@ -60,6 +60,7 @@ class Payload:
     pieces: Pieces
     inline: bytes | None
     """None: it is an object."""
+    stored: PayloadObject | None = None
 
 
 def payload_of(data: bytes) -> Payload:
@@ -166,6 +167,7 @@ class PersonalDbs:
             entry,
             tables=tables,
             is_snapshot=wanted.kind is Kind.SNAPSHOT,
+            payload_object=wanted.payload.stored,
         )
 
     async def _former(self, group: Group, wanted: Proposal) -> StoredEntry:

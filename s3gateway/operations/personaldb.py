@@ -17,7 +17,7 @@ from typing import Any, Final
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.contracts import ObjectVersion
 from dataplane.errors import EntityTooLarge, InvalidArgument
-from dataplane.metadata.personaldb.group_rows import Group, StoredEntry
+from dataplane.metadata.personaldb.group_rows import Group, PayloadObject, StoredEntry
 from dataplane.personaldb.entries import MAX_INLINE_BYTES, MAX_PAYLOAD_BYTES, Kind, object_name
 from dataplane.personaldb.groups import NotAllowed, Payload, Proposal, payload_of
 from dataplane.personaldb.heads import Heads
@@ -87,7 +87,7 @@ class GroupOfCall:
                 raise S3Error("AccessDenied", f"Access Denied: {reason}") from None
 
     async def delete(self) -> None:
-        """The files of its members stay as they are, and so do objects below its name."""
+        """The files of its members stay as they are. Objects below its name stay too, and can now be deleted."""
         group = await self._find()
         await self._dbs.rows.delete(self._call.bucket.id, self._call.key)
         await self._call.audit(
@@ -208,7 +208,7 @@ async def _payload_of_object(call: Call, kind: Kind, name: str) -> Payload:
         digest.update(piece)
     if digest.hexdigest() != name:
         raise InvalidArgument("sha256", name, f"the object has the hash {digest.hexdigest()}")
-    return Payload(name, version.size, lambda: _read(call, version), None)
+    return Payload(name, version.size, lambda: _read(call, version), None, PayloadObject(call.bucket, version))
 
 
 async def _read(call: Call, version: ObjectVersion) -> AsyncIterator[bytes | memoryview]:

@@ -39,12 +39,6 @@ def test_large_changes_are_objects(s3_node: S3Node, s3: Any, bucket: str, tmp_pa
     [stored] = s3.list_objects_v2(Bucket=bucket)["Contents"]
     assert stored["Key"].startswith("notes/changeset-")
 
-    changed = bytearray(s3.get_object(Bucket=bucket, Key=stored["Key"])["Body"].read())
-    changed[1_000_000] ^= 1
-    s3.put_object(Bucket=bucket, Key=stored["Key"], Body=bytes(changed))
-    refusal = phone.refusal("sync", "new.db", "--group", f"{bucket}/notes")
-    assert "entry 2: its changes are not those that were agreed" in refusal
-
 
 def test_a_damaged_changeset_changes_nothing(s3_node: S3Node, bucket: str, tmp_path: Path) -> None:
     laptop = Device(tmp_path / "laptop", s3_node.main)

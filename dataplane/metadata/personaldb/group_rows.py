@@ -13,10 +13,12 @@ from dataclasses import dataclass
 from typing import Any, Final
 from uuid import UUID
 
+from dataplane.contracts import BucketRecord, ObjectVersion
 from dataplane.errors import NoSuchKey
-from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BUCKET_STATE, PERSONALDB_ENTRY, PERSONALDB_GROUP, statement
 from dataplane.metadata.personaldb.projection_rows import ProjectionRows
+from dataplane.metadata.versions.key_lock import hold_key
 
 PAGE_ENTRIES: Final = 1_000
 PAGE_BYTES: Final = 4 << 20
@@ -116,6 +118,19 @@ class StoredEntry:
         return hashlib.sha256(self.statement.encode()).hexdigest()
 
 
+@dataclass(frozen=True, slots=True)
+class PayloadObject:
+    """The object whose content was verified for an entry."""
+
+    bucket: BucketRecord
+    version: ObjectVersion
+
+    async def is_current(self, connection: Connection) -> bool:
+        """Lock the key until the transaction ends, and return whether it still has this version."""
+        row = (await hold_key(connection, self.bucket, self.version.key)).current
+        return row is not None and (row.id, row.created) == (self.version.row_id, self.version.last_modified)
+
+
 class GroupRows:
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
@@ -143,11 +158,22 @@ class GroupRows:
         *,
         tables: dict[str, Any] | None = None,
         is_snapshot: bool = False,
+        payload_object: PayloadObject | None = None,
     ) -> bool:
-        """False where `previous` is not the head, or the group is gone. `tables`: of a new schema."""
+        """Return False if `previous` is not the head, the group is gone, or the payload's object was replaced.
+
+        `tables` are those of a new schema.
+        """
         new: dict[str, Any] = {"group_id": group.id, "index": index, "previous": previous}
         new |= {"tables": None if tables is None else json.dumps(tables), "is_snapshot": is_snapshot}
-        return bool(await self._pool.execute(ADD, new | _parameters(entry)))
+        new |= _parameters(entry)
+        if payload_object is None:
+            return bool(await self._pool.execute(ADD, new))
+
+        async def add_if_current(connection: Connection) -> bool:
+            return await payload_object.is_current(connection) and bool((await connection.execute(ADD, new)).rowcount)
+
+        return await self._pool.transaction(add_if_current, what="an entry of a PersonalDB group")
 
     async def page(self, group: Group, after: int, limit: int = PAGE_ENTRIES) -> list[StoredEntry]:
         """Those that follow, of some megabytes; at least one if there are any."""

@@ -30,6 +30,7 @@ from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, UPLOAD, UPLOA
 from dataplane.metadata.models import BlobRow, UploadPartRow, UploadRow
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.commit import committed, content_columns, place, require, write
+from dataplane.metadata.versions.group_payloads import require_unreferenced
 from dataplane.metadata.versions.guards import require_guards
 from dataplane.metadata.versions.key_lock import hold_key
 from dataplane.metadata.versions.object_lock import retained
@@ -295,6 +296,7 @@ async def complete_upload(
         raise InvalidPart(missing[0], "it was never uploaded, or has been replaced since; list the parts and try again")
     await require_guards(connection, held.bucket_id, held.current, conditions)
     require(held, conditions)
+    await require_unreferenced(connection, held, new)
     # A lease alone says nothing of the object that is replaced.
     if WriteConditions.__bool__(conditions) and held.current is not None and held.current.created > begun:
         raise ChangedSince(key, "If-Match" if conditions.if_match is not None else "If-None-Match")

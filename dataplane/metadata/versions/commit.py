@@ -35,6 +35,7 @@ from dataplane.metadata.database.tables import (
 from dataplane.metadata.models import ObjectVersionRow, VersionPartRow
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.conditions import require_for_write
+from dataplane.metadata.versions.group_payloads import require_unreferenced
 from dataplane.metadata.versions.guards import keep_put, require_guards
 from dataplane.metadata.versions.key_lock import TICK, HeldKey, HeldRow, hold_key
 from dataplane.metadata.versions.object_lock import retained
@@ -231,6 +232,7 @@ async def commit_version(
     held = await hold_key(connection, bucket, new.key, original_of(conditions) or NULL_VERSION)
     await require_guards(connection, held.bucket_id, held.current, conditions)
     require(held, conditions)
+    await require_unreferenced(connection, held, new)
     new = retained(new, held.default_retention, held.now, conditions)
     placing = place(held, _JOURNAL_KINDS[new.kind], content_columns(new), conditions)
     # Before anything is given back: a copy onto itself replaces what it shares.

@@ -31,6 +31,7 @@ from dataplane.metadata.versions.batch_items import (
     item_parameters,
     unnest_items,
 )
+from dataplane.metadata.versions.group_payloads import is_payload_key
 from dataplane.metadata.versions.key_lock import TICK
 from dataplane.metadata.versions.object_lock import retained
 from dataplane.metadata.versions.release import new_blobs
@@ -107,6 +108,7 @@ def is_plain(new: NewVersion) -> bool:
         or attributes.acl
         or attributes.seal is not None
         or new.kind is not WriteKind.PUT
+        or is_payload_key(new.key)
     )
 
 

@@ -19,6 +19,7 @@ from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.batch_items import Refusal
 from dataplane.metadata.versions.commit import place, release_content, write
 from dataplane.metadata.versions.conditions import require_match
+from dataplane.metadata.versions.group_payloads import is_payload_key, require_unreferenced
 from dataplane.metadata.versions.guards import require_guards
 from dataplane.metadata.versions.key_lock import HeldKey, HeldRow, hold_key
 from dataplane.metadata.versions.release import give_back
@@ -100,7 +101,7 @@ class PlainDelete:
 
 
 def is_plain(item: DeleteItem) -> bool:
-    return not item.conditions and item.version_id in (None, NULL_VERSION)
+    return not item.conditions and item.version_id in (None, NULL_VERSION) and not is_payload_key(item.key)
 
 
 def identity(item: PlainDelete) -> tuple[int, str]:
@@ -159,6 +160,8 @@ async def delete_held(connection: Connection, held: HeldKey, item: DeleteItem, *
         return _nothing_to_delete(item)
     require_match(item.conditions, etag=row.etag, created=row.created, size=row.size)
     held.require_removable(row, bypass_governance=item.bypass_governance)
+    if row.is_current:
+        await require_unreferenced(connection, held)
     await _remove(connection, held, row, JournalKind.EXPIRED if expired else JournalKind.DELETE)
     return Deleted(item.version_id, delete_marker=row.delete_marker)
 
@@ -172,6 +175,7 @@ async def _hide(connection: Connection, held: HeldKey, item: DeleteItem, kind: J
         if current is None or not existed:
             return _nothing_to_delete(item)
         require_match(item.conditions, etag=current.etag, created=current.created, size=current.size)
+    await require_unreferenced(connection, held)
     replication = ReplicationStatus.EXCLUDED if kind is JournalKind.EXPIRED_MARKER else None
     placing = place(held, kind, {"delete_marker": True, "replication": replication}, item.conditions)
     await write(connection, held, placing)

@@ -16,6 +16,7 @@ from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.client_tokens import TOKEN_SECONDS, TOKENS_FORGOTTEN, forgetting
 from dataplane.metadata.versions.commit import release_content
 from dataplane.metadata.versions.conditions import require_for_rename
+from dataplane.metadata.versions.group_payloads import require_unreferenced
 from dataplane.metadata.versions.key_lock import HeldKey, HeldRow, hold_key
 from dataplane.metadata.versions.rows import json_or_none
 from dataplane.metadata.versions.seal_column import seal_fields
@@ -80,6 +81,8 @@ async def rename(connection: Connection, bucket: BucketRecord, wanted: Rename) -
     else:
         require_for_rename(wanted.conditions, exists=True, etag=replaced.etag, created=replaced.created)
     if wanted.key != source.key:
+        for each in held.values():
+            await require_unreferenced(connection, each)
         await _move(connection, wanted, row, replaced)
 
 

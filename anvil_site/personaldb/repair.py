@@ -1,0 +1,45 @@
+"""Uploads missing or damaged payload objects of a group again, from a device's agreed copy."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from anvil_site.personaldb.agreed import AgreedCopy
+from anvil_site.personaldb.group import DamagedPayloadError, Group
+from anvil_site.personaldb.merge import Conflict
+from dataplane.personaldb.entries import Kind, sha256
+
+
+@dataclass
+class Repair:
+    """The outcome of a repair, as entry numbers."""
+
+    checked: int = 0
+    repaired: list[int] = field(default_factory=list)
+    unavailable: list[int] = field(default_factory=list)
+    """Damaged entries of which this device has no copy."""
+    damaged_snapshot: int | None = None
+    """The newest snapshot, if it is damaged and this device has no copy. A new snapshot replaces it."""
+    conflicts: list[Conflict] = field(default_factory=list)
+    """From the sync that precedes a new snapshot."""
+
+
+def repair_payloads(agreed: AgreedCopy, group: Group) -> Repair:
+    """Check every payload object that devices need. Only the newest snapshot is needed."""
+    result, newest_snapshot = Repair(), group.head().snapshot
+    for statement in group.object_statements():
+        if statement.kind is Kind.SNAPSHOT and statement.index != newest_snapshot:
+            continue
+        result.checked += 1
+        try:
+            group.payload(statement)
+        except DamagedPayloadError:
+            payload = agreed.payload(statement.index)
+            if sha256(payload) == statement.payload_hash:
+                group.upload(statement.kind, payload)
+                result.repaired.append(statement.index)
+            elif statement.kind is Kind.SNAPSHOT:
+                result.damaged_snapshot = statement.index
+            else:
+                result.unavailable.append(statement.index)
+    return result
