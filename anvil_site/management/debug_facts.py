@@ -10,7 +10,6 @@ import os
 import platform
 import re
 import urllib.error
-import urllib.request
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
@@ -24,18 +23,16 @@ from anvil_site.configuration.options import OPTIONS
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.logs import clean_text
 from anvil_site.management.commands.config import row_of
-from anvil_site.management.node_here import local_url
+from anvil_site.management.node_here import local_url, open_directly
+from anvil_site.management.redaction import redact_log_line, redact_text
 from control.management.cluster_rows import cluster_document
 from control.services import cluster_status
 
 LOG_BYTES: Final = 16 << 20
 """The end of a log."""
 _SECONDS: Final = 10.0
-_LITERAL: Final = re.compile(r"'(?:[^']|'')*'")
-_VALUE: Final = r""" ?("(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|\S+)"""
-_KEYS: Final = re.compile(rf"""("key":|\bkey=){_VALUE}""")
-_PATHS: Final = re.compile(rf"""("path":|\bpath=){_VALUE}""")
-"""In lines of a log, as JSON and as text."""
+_LITERAL: Final = re.compile(r"'(?:[^']|'')*'?")
+"""PostgreSQL truncates long queries, so the last literal may lack its closing quote."""
 _SETTINGS: Final = """
     SELECT json_object_agg(name, setting) FROM pg_settings
     WHERE source <> 'default' AND name !~ 'conninfo|command|_file|directory|ssl'
@@ -112,7 +109,7 @@ def _options() -> dict[str, str]:
 
 def _answer(path: str) -> str:
     try:
-        with urllib.request.urlopen(f"{local_url()}{path}", timeout=_SECONDS) as reply:  # noqa: S310 - our own node
+        with open_directly(f"{local_url()}{path}", _SECONDS) as reply:
             return str(reply.read().decode())
     except urllib.error.HTTPError as error:  # not ready: that says why
         return error.read().decode()
@@ -133,6 +130,8 @@ def _database(alias: str, **further: str) -> dict[str, Any]:
     }
     for session in found["activity"] or ():
         session["query"] = _LITERAL.sub("'...'", session["query"])  # values are people's names and hashes
+    for task in found.get("tasks") or ():
+        task["error"] = task["error"] and redact_text(task["error"])
     return found
 
 
@@ -140,10 +139,6 @@ def _end_of(log: Path) -> str:
     with log.open("rb") as file:
         cut = file.seek(max(0, log.stat().st_size - LOG_BYTES)) > 0
         text = file.read(LOG_BYTES).decode(errors="replace")
-    return "\n".join(map(_without_objects, text.split("\n")[cut:]))  # what is left of a cut line may be a name
-
-
-def _without_objects(line: str) -> str:
-    """Only lines of the access log have an operation and a path, which is the object's. Others have paths of drives."""
-    line = _KEYS.sub(r'\1"..."', line)
-    return _PATHS.sub(r'\1"..."', line) if "operation" in line else line
+    store_paths = [str(path) for path in load_options(os.environ).storage_paths]
+    lines = text.split("\n")[cut:]  # the first line is incomplete if the log was cut
+    return "\n".join(redact_log_line(line, store_paths) for line in lines)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import urllib.request
 from collections.abc import Sequence
+from http.client import HTTPResponse
 from pathlib import Path
 
 from django.core.management.base import CommandError
@@ -15,6 +17,13 @@ from anvil_site.node.drives.storage_lock import is_claimed
 from anvil_site.node.processes.running_node import RunningNode, read_running_node
 from anvil_site.node.state.primary_store import find_layout, survey_for_command
 from control.management.output import FAILED, USAGE
+
+
+def open_directly(url: str, timeout_seconds: float) -> HTTPResponse:
+    """Send a GET to a node, ignoring the proxies that the environment names for outbound requests."""
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    response: HTTPResponse = opener.open(url, timeout=timeout_seconds)
+    return response
 
 
 def node_here() -> RunningNode:

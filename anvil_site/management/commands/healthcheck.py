@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import sys
 import urllib.error
-import urllib.request
 from argparse import ArgumentParser
 from typing import Any
 
 from django.core.management.base import CommandError
 
-from anvil_site.management.node_here import local_url
+from anvil_site.management.node_here import local_url, open_directly
 from control.management.command import AnvilCommand
 
 _TIMEOUT_SECONDS = 5.0
@@ -31,7 +30,7 @@ class Command(AnvilCommand):
         if not url.startswith(("http://", "https://")):
             raise CommandError(f"{url} is not an http address", returncode=USAGE)
         try:
-            with urllib.request.urlopen(url, timeout=_TIMEOUT_SECONDS) as reply:  # noqa: S310 - checked above
+            with open_directly(url, _TIMEOUT_SECONDS) as reply:
                 self.stdout.write(reply.read().decode(), ending="")
         except urllib.error.HTTPError as error:
             self.stdout.write(error.read().decode(errors="replace"), ending="")

@@ -10,8 +10,10 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
+import psycopg
 import pytest
 
+from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.integration.node.conftest import Node, StartNode
 from tests.support.waiting import wait_until
 
@@ -51,11 +53,26 @@ def test_every_check_of_a_deployment_is_tried_and_nothing_is_left(start_node: St
     assert "refused" in found[1]["reason"]
 
 
+def fail_a_task(node: Node, name: str) -> None:
+    """Leave a dead task and a log line whose reasons quote the name."""
+    reason = f"NoSuchKey: {name}"
+    socket_dir = running_socket_dir(node.storage / "postgres")
+    assert socket_dir is not None
+    with psycopg.connect(socket_url(socket_dir, REGIONAL_DATABASE), autocommit=True) as connection:
+        connection.execute(
+            "INSERT INTO task (kind, key, payload, priority, dead, last_error) VALUES ('Planted', %s, %s, 0, true, %s)",
+            (name, json.dumps({"key": name}), reason),
+        )
+    with node.log.open("a") as log:
+        print(json.dumps({"timestamp": "", "level": "error", "message": name, "reason": reason}), file=log)
+
+
 def test_a_debug_bundle_has_neither_secrets_nor_names_of_objects(start_node: StartNode, tmp_path: Path) -> None:
     node = start_node("data", {"ACCESS_LOG": "true"})
     node.wait_ready()
     node.s3().create_bucket(Bucket="photos")
     node.s3().put_object(Bucket="photos", Key='Ann "and" Bob.jpg', Body=b"")
+    fail_a_task(node, 'photos/Ann "and" Bob.jpg')
     bundle = tmp_path / "bundle.tar.gz"
     node.command("debug_bundle", str(bundle), "--log", str(node.log))
     with tarfile.open(bundle) as opened:
@@ -63,6 +80,8 @@ def test_a_debug_bundle_has_neither_secrets_nor_names_of_objects(start_node: Sta
     assert json.loads(found["health.json"])
     assert "anvil_build_info" in found["metrics.txt"]
     assert json.loads(found["regional-database.json"])["tables"]
+    errors = [task["error"] for task in json.loads(found["regional-database.json"])["tasks"]]
+    assert "NoSuchKey: [removed]" in errors
     assert "PutObject" in found["log.txt"]
     assert "Bob" not in "".join(found.values())
     secrets = [node.credentials[name] for name in ("AWS_SECRET_ACCESS_KEY", "ANVIL_ADMIN_PASSWORD")]
