@@ -120,9 +120,15 @@ class Embeddings:
 
 def _read(answer: bytes, count: int) -> list[list[float]]:
     try:
-        found = {each["index"]: [float(number) for number in each["embedding"]] for each in json.loads(answer)["data"]}
+        # Some servers omit `index`, and those that are generated from protobuf omit it where it is 0.
+        items = json.loads(answer)["data"]
+        unnumbered = (place for place in range(count) if all(each.get("index") != place for each in items))
+        found = {
+            each["index"] if "index" in each else next(unnumbered, None): list(map(float, each["embedding"]))
+            for each in items
+        }
         vectors = [found[place] for place in range(count)]
-    except (ValueError, KeyError, TypeError, RecursionError, OverflowError) as error:
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError, OverflowError) as error:
         reason = f"its answer is not that of OpenAI's interface for {count} texts: {answer[:100]!r}"
         raise EmbeddingsUnavailable(reason) from error
     for vector in vectors:

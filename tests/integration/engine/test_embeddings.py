@@ -8,6 +8,22 @@ from dataplane.search.embeddings import Embeddings, EmbeddingServer, EmbeddingsU
 from tests.support.programs.embedding_server import KEY, embedding_server
 
 
+@pytest.mark.parametrize(
+    "data",
+    [
+        [{"embedding": [1]}, {"embedding": [2]}],
+        [{"embedding": [1]}, {"index": 1, "embedding": [2]}],
+        [{"index": 1, "embedding": [2]}, {"embedding": [1]}],
+    ],
+)
+async def test_the_index_of_a_vector_may_be_omitted(data: list[object]) -> None:
+    with embedding_server() as server:
+        server.answer = lambda *_: (200, {"data": data})  # type: ignore[method-assign]
+        embeddings = Embeddings(EmbeddingServer(server.url, key=KEY))
+        assert await embeddings.of(["one", "two"]) == [[1], [2]]
+        embeddings.close()
+
+
 async def test_answers_that_are_no_vectors() -> None:
     with embedding_server() as server:
         embeddings = Embeddings(EmbeddingServer(server.url, key=KEY, text_characters=9))
