@@ -12,11 +12,18 @@ from dataclasses import dataclass
 import psycopg
 
 from anvil_site.databases.db_router import URL_VARIABLES
-from dataplane.metadata.database.session_settings import NEEDED
+from dataplane.metadata.database.session_settings import MINIMUM_SERVER_VERSION, NEEDED
 
 logger = logging.getLogger(__name__)
 
-_SETTINGS = ("synchronous_commit", "fsync", "full_page_writes", "default_transaction_read_only", "server_encoding")
+_SETTINGS = (
+    "synchronous_commit",
+    "fsync",
+    "full_page_writes",
+    "default_transaction_read_only",
+    "server_encoding",
+    "server_version_num",
+)
 # A server's start, to the microsecond, and a database on it are the same by whatever address they are reached.
 _QUERY = """
     SELECT pg_backend_pid(), concat(pg_postmaster_start_time(), ' ', current_database()), pg_is_in_recovery(),
@@ -64,6 +71,8 @@ def require_fit(urls: Mapping[str, str]) -> None:
                 "into one with the encoding UTF8",
                 extra={"database": alias, "encoding": found.settings["server_encoding"]},
             )
+        if problem := _version_problem(found):
+            logger.warning("Database server is too old", extra={"database": alias, "reason": problem})
         for name in ("fsync", "full_page_writes"):
             if found.settings[name] == "off":
                 logger.warning(
@@ -95,6 +104,8 @@ def _problem(found: _Found) -> str:
             f"the database has the encoding {settings['server_encoding']}, which cannot store every object key. "
             "Create one with CREATE DATABASE ... ENCODING 'UTF8' TEMPLATE template0."
         )
+    if not found.in_use and (problem := _version_problem(found)):
+        return problem
     if found.schema is None:
         return (
             "no schema of its search_path exists. Create the schema, or set the path (ALTER ROLE ... SET search_path "
@@ -107,6 +118,13 @@ def _problem(found: _Found) -> str:
                 f"Set it for the role or the database (ALTER ROLE ... SET {name} = '{value}')."
             )
     return ""
+
+
+def _version_problem(found: _Found) -> str:
+    version = int(found.settings["server_version_num"])
+    if version >= MINIMUM_SERVER_VERSION:
+        return ""
+    return f"the server runs PostgreSQL {version // 10000}. Use version {MINIMUM_SERVER_VERSION // 10000} or newer."
 
 
 def _asked(variable: str, url: str) -> _Found:

@@ -8,8 +8,9 @@ from typing import Any
 from django.core.checks import CheckMessage, Error, Tags, register
 from django.db import connections
 
+from dataplane.metadata.database.session_settings import MINIMUM_SERVER_VERSION
+
 ALIAS = "regional"
-MINIMUM_SERVER_VERSION = 150000
 
 
 @register(Tags.database)

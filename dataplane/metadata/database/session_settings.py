@@ -9,6 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+MINIMUM_SERVER_VERSION = 150000
+"""The oldest supported PostgreSQL, as `server_version_num`."""
+
 NEEDED: Final[Mapping[str, str]] = {
     # Every write locks its rows and looks at them then. In a snapshot of before the lock it would decide on old ones.
     "default_transaction_isolation": "read committed",

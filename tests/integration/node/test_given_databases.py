@@ -65,6 +65,16 @@ def test_another_encoding_is_refused(postgres_cluster: Cluster) -> None:
         postgres_cluster.drop("latin")
 
 
+def test_an_old_server_is_refused_unless_it_is_in_use(
+    postgres_cluster: Cluster, databases: Databases, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr("anvil_site.databases.given_databases.MINIMUM_SERVER_VERSION", 990000)
+    with pytest.raises(UnfitDatabase, match=r"GLOBAL_DATABASE_URL: the server runs PostgreSQL \d+. Use version 99 or"):
+        require_fit({"default": postgres_cluster.url()})
+    require_fit({"default": databases.global_url})
+    assert "Database server is too old" in caplog.messages
+
+
 def test_another_isolation_is_refused_behind_a_pooler_only(databases: Databases, tmp_path: Path) -> None:
     """Elsewhere each session is set to what it needs."""
     set_for_database(databases.regional_url, "default_transaction_isolation", "repeatable read")
