@@ -16,13 +16,14 @@ import threading
 import time
 from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
-from http.client import HTTP_PORT, HTTPS_PORT, HTTPConnection, HTTPException, HTTPSConnection
+from http.client import HTTPConnection, HTTPException
 from typing import Any, TypeVar
-from urllib.parse import urlsplit
+from urllib.parse import SplitResult, urlsplit
 
 import jwt
 
 from dataplane.errors import IssuerUnreachable, Overloaded
+from dataplane.transport.outbound import make_connection
 
 Kept = TypeVar("Kept")
 Source = tuple[str, frozenset[str]]
@@ -126,10 +127,7 @@ def _get(url: str, thumbprints: Collection[str], *, plain: bool) -> dict[str, An
     parts = urlsplit(url)
     if parts.scheme != "https" and not (plain and parts.scheme == "http"):
         raise ValueError(f"{url[:200]} is not https, and OIDC_PLAIN_HTTP_ISSUERS does not name it")
-    secure = parts.scheme == "https"
-    # Without a port http.client takes the last group of an IPv6 address for one.
-    port = parts.port or (HTTPS_PORT if secure else HTTP_PORT)
-    connection = _connect(parts.hostname or "", port, thumbprints, secure=secure)
+    connection = _connect(parts, thumbprints)
     # A timeout counts from byte to byte; whoever sends one every few seconds would keep the thread for ever.
     patience = threading.Timer(WHOLE_SECONDS, _cut, (connection,))
     patience.start()
@@ -153,18 +151,17 @@ def _cut(connection: HTTPConnection) -> None:
         connection.sock.shutdown(socket.SHUT_RDWR)
 
 
-def _connect(host: str, port: int, thumbprints: Collection[str], *, secure: bool) -> HTTPConnection:
-    if not secure:
-        return HTTPConnection(host, port, timeout=TIMEOUT_SECONDS)
-    connection = HTTPSConnection(host, port, timeout=TIMEOUT_SECONDS, context=ssl.create_default_context())
+def _connect(url: SplitResult, thumbprints: Collection[str]) -> HTTPConnection:
+    connection = make_connection(url, ssl.create_default_context(), TIMEOUT_SECONDS)
     try:
         connection.connect()
     except ssl.SSLCertVerificationError:
         # No authority that is known here vouches for it: then the provider's thumbprints must.
         unchecked = ssl.create_default_context()
         unchecked.check_hostname, unchecked.verify_mode = False, ssl.CERT_NONE
-        connection = HTTPSConnection(host, port, timeout=TIMEOUT_SECONDS, context=unchecked)
+        connection = make_connection(url, unchecked, TIMEOUT_SECONDS)
         connection.connect()
+        assert isinstance(connection.sock, ssl.SSLSocket)
         certificate = connection.sock.getpeercert(binary_form=True) or b""
         if _thumbprint(certificate) not in {thumbprint.lower() for thumbprint in thumbprints}:
             connection.close()

@@ -16,6 +16,8 @@ from functools import cache
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
+from dataplane.transport.outbound import make_connection
+
 
 class Unreached(Exception):
     """The message says which host, and why: never the whole URL, which may hold a secret."""
@@ -45,19 +47,15 @@ class HttpCall:
         self._method, self._body = method, body
         self._headers = {"Content-Type": "application/json", "User-Agent": "Anvil", **headers}
         self._timeout_seconds, self._most_bytes = timeout_seconds, most_bytes
-        # Without a port http.client takes the last group of an IPv6 address for one.
-        host, port = parts.hostname or "", parts.port
-        self._connection = (
-            http.client.HTTPSConnection(host, port or http.client.HTTPS_PORT, timeout=timeout_seconds, context=_tls())
-            if parts.scheme == "https"
-            else http.client.HTTPConnection(host, port or http.client.HTTP_PORT, timeout=timeout_seconds)
-        )
+        self._url = parts
+        self._connection: http.client.HTTPConnection | None = None
 
     async def send(self, threads: Executor) -> Answer:
         """Raises `Unreached`."""
         try:
+            self._connection = make_connection(self._url, _tls(), self._timeout_seconds)
             async with asyncio.timeout(self._timeout_seconds):
-                return await asyncio.get_running_loop().run_in_executor(threads, self._send)
+                return await asyncio.get_running_loop().run_in_executor(threads, self._send, self._connection)
         except TimeoutError:
             raise Unreached(f"{self._host} did not answer within {self._timeout_seconds:g} s") from None
         except (OSError, http.client.HTTPException, ValueError) as error:
@@ -65,17 +63,17 @@ class HttpCall:
         finally:
             self._abort()
 
-    def _send(self) -> Answer:
+    def _send(self, connection: http.client.HTTPConnection) -> Answer:
         try:
-            self._connection.request(self._method, self._path, self._body, self._headers)
-            answer = self._connection.getresponse()
+            connection.request(self._method, self._path, self._body, self._headers)
+            answer = connection.getresponse()
             return Answer(answer.status, answer.read(self._most_bytes) if self._most_bytes else b"")
         finally:
-            self._connection.close()
+            connection.close()
 
     def _abort(self) -> None:
         """From another thread: a timeout of http.client is one of each read only."""
-        connected = self._connection.sock
+        connected = None if self._connection is None else self._connection.sock
         if connected is not None:
             with suppress(OSError):
                 connected.shutdown(socket.SHUT_RDWR)

@@ -1,0 +1,53 @@
+"""Opens connections to servers outside the cluster, through the proxy in `https_proxy` if there is one.
+
+Only HTTPS is proxied, by a CONNECT tunnel, so the proxy sees neither requests nor secrets. Loopback addresses are never
+proxied: they would reach the proxy's own machine.
+"""
+
+from __future__ import annotations
+
+import base64
+import ipaddress
+import ssl
+from http.client import HTTP_PORT, HTTPS_PORT, HTTPConnection, HTTPSConnection
+from urllib.parse import SplitResult, unquote, urlsplit
+from urllib.request import getproxies, proxy_bypass
+
+
+def make_connection(url: SplitResult, tls: ssl.SSLContext, timeout_seconds: float) -> HTTPConnection:
+    """Return an unconnected connection for an http or https URL. Raises `ValueError` for a bad port or proxy."""
+    # Without a port http.client takes the last group of an IPv6 address for one.
+    host = url.hostname or ""
+    if url.scheme != "https":
+        return HTTPConnection(host, url.port or HTTP_PORT, timeout=timeout_seconds)
+    port = url.port or HTTPS_PORT
+    proxy = getproxies().get("https")
+    if not proxy or _is_loopback(host) or proxy_bypass(f"{host}:{port}"):
+        return HTTPSConnection(host, port, timeout=timeout_seconds, context=tls)
+    proxy_host, proxy_port, headers = _parse_proxy(proxy)
+    connection = HTTPSConnection(proxy_host, proxy_port, timeout=timeout_seconds, context=tls)
+    connection.set_tunnel(host, port, headers)
+    return connection
+
+
+def _parse_proxy(text: str) -> tuple[str, int, dict[str, str]]:
+    """Return host, port and the headers for CONNECT. The error does not quote the URL, which may hold a password."""
+    invalid = ValueError("https_proxy must have the form http://[USER:PASSWORD@]HOST[:PORT]")
+    try:
+        proxy = urlsplit(text if "://" in text else f"http://{text}")
+        port = proxy.port or HTTP_PORT
+    except ValueError:
+        raise invalid from None
+    if proxy.scheme != "http" or not proxy.hostname:
+        raise invalid
+    if proxy.username is None:
+        return proxy.hostname, port, {}
+    credentials = f"{unquote(proxy.username)}:{unquote(proxy.password or '')}"
+    return proxy.hostname, port, {"Proxy-Authorization": f"Basic {base64.b64encode(credentials.encode()).decode()}"}
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host.rstrip(".").rpartition(".")[2] == "localhost"
