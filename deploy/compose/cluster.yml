@@ -27,6 +27,8 @@ x-options: &options
   CLUSTER_SECRET: ${CLUSTER_SECRET:?}
   STORAGE_PATH: /data
   WORKERS: "2"
+  # Refuse writes that could be stored on one node only.
+  MIN_PROFILE: 1+1
   API_LISTEN_ADDR: 0.0.0.0:50051
   CLUSTER_LISTEN_ADDR: /ip4/0.0.0.0/udp/7443/quic-v1
   # One reachable node is enough; the list may contain the node itself.

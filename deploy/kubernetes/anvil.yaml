@@ -105,6 +105,7 @@ spec:
             - {name: CLUSTER_LISTEN_ADDR, value: /ip4/0.0.0.0/udp/7443/quic-v1}
             - {name: API_LISTEN_ADDR, value: "0.0.0.0:50051"}
             - {name: STORAGE_PATH, value: /data/store}
+            - {name: MIN_PROFILE, value: 1+1} # refuse writes without redundancy; remove it for fewer than three nodes
             - {name: DRAIN_NOTICE_SECONDS, value: "10"}
             - {name: WORKERS, value: "2"}
           ports:

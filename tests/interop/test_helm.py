@@ -53,6 +53,14 @@ def test_the_options_of_the_pods_are_accepted_by_a_node(values: dict[str, Any]) 
     assert claims == {each["name"] for each in container["volumeMounts"]}
 
 
+@pytest.mark.parametrize(
+    ("values", "expected"), [({}, ["1+1"]), ({"replicas": 2}, []), ({"options": {"MIN_PROFILE": "2+1"}}, ["2+1"])]
+)
+def test_three_nodes_refuse_writes_without_redundancy(values: dict[str, Any], expected: list[str]) -> None:
+    [container] = render(**values)["StatefulSet", "anvil"]["spec"]["template"]["spec"]["containers"]
+    assert [each["value"] for each in container["env"] if each["name"] == "MIN_PROFILE"] == expected
+
+
 def test_nodes_are_added_under_load_and_drained_before_they_go() -> None:
     found = render(**GROWING)
     assert "replicas" not in found["StatefulSet", "anvil"]["spec"], "the autoscaler says how many"

@@ -111,7 +111,8 @@ def test_compose_files_start_nodes(name: str) -> None:
     assert all("image" in service for service in services.values())
     for service in services.values():
         if service["image"] == "anvil":
-            load_options(service["environment"])
+            options = load_options(service["environment"])
+            assert len(services) < 4 or options.min_profile.m, "a cluster must not write without redundancy"
 
 
 def test_the_pods_of_kubernetes_start_nodes_that_find_each_other() -> None:

@@ -16,6 +16,7 @@ globalDatabaseUrl: postgresql://anvil:$(POSTGRES_PASSWORD)@postgres/anvil_global
 regionalDatabaseUrl: postgresql://anvil:$(POSTGRES_PASSWORD)@postgres/anvil_regional
 
 # More options of docs/reference/options.md, as texts: {S3_DOMAINS: s3.example.com}
+# With three or more nodes MIN_PROFILE defaults to 1+1: writes without redundancy are refused.
 options:
   WORKERS: "2"
   DRAIN_NOTICE_SECONDS: "10"

@@ -46,6 +46,10 @@ spec:
             - {name: API_LISTEN_ADDR, value: "0.0.0.0:50051"}
             - name: STORAGE_PATH
               value: {{ range $disk := until (int .Values.disks) }}{{ if $disk }},{{ end }}/data{{ if $disk }}{{ $disk }}{{ end }}/store{{ end }}
+            {{- $nodes := ternary .Values.autoscaling.minReplicas .Values.replicas .Values.autoscaling.enabled }}
+            {{- if and (ge (int $nodes) 3) (not (hasKey .Values.options "MIN_PROFILE")) }}
+            - {name: MIN_PROFILE, value: 1+1}
+            {{- end }}
             {{- range $name, $value := .Values.options }}
             - {name: {{ $name }}, value: {{ $value | quote }}}
             {{- end }}
