@@ -30,7 +30,7 @@ from s3gateway.control_address import bucket_of_control, of_control
 from s3gateway.cors import named_by_signer, preflight_headers, reply_headers, signed_origin_headers
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error, not_implemented
-from s3gateway.http.headers import Header
+from s3gateway.http.headers import Header, check_header_size
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
 from s3gateway.http.stream import RequestStream
@@ -134,13 +134,7 @@ class Pipeline:
     def _recognise(self, context: RequestContext) -> Operation:
         """Address and operation. Raises what is wrong with the request's head, before anybody is asked who they are."""
         request = context.request
-        headers = request.headers
-        size_bytes = sum(map(len, headers)) + sum(map(len, headers.values()))
-        if size_bytes > self._settings.max_header_bytes:
-            raise S3Error(
-                "RequestHeaderSectionTooLarge",
-                fields={"MaxSizeAllowed": str(self._settings.max_header_bytes), "Size": str(size_bytes)},
-            )
+        check_header_size(request.headers, self._settings.max_header_bytes)
         operation = self._router.match_path(request.method, request.raw_path)
         if of_control(request):
             context.bucket_name = bucket_of_control(request)
