@@ -25,7 +25,7 @@ from botocore.config import Config
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
-from dataplane.native.v1 import auth_pb2, auth_pb2_grpc
+from dataplane.native.v1 import auth_pb2, auth_pb2_grpc, objects_pb2, objects_pb2_grpc
 from tests.support.bucket_policies import hold_policy, statement
 from tests.support.node_process import ROOT, RunningNode, free_ports, running_node
 from tests.support.programs.caddy import caddy as plain_caddy
@@ -209,6 +209,20 @@ def test_the_node_knows_that_a_request_was_encrypted(proxy: Proxy, s3_node: S3No
     hold_policy(s3_node, bucket, statement(bucket, "s3:PutObject", Effect="Deny", Condition=insecure))
     assert refusal(s3_node.main.s3().put_object, Bucket=bucket, Key="k") == (403, "AccessDenied")
     proxy.s3(s3_node.process).put_object(Bucket=bucket, Key="k", Body=b"x")
+
+
+def test_a_grpc_client_cannot_forge_its_origin(proxy: Proxy, s3_node: S3Node, bucket: str) -> None:
+    node = s3_node.process
+    s3_node.main.s3().put_object(Bucket=bucket, Key="k")
+    hold_policy(
+        s3_node,
+        bucket,
+        statement(bucket, "s3:GetObject", Effect="Deny", Condition={"Bool": {"aws:SecureTransport": "false"}}),
+    )
+    metadata = [("authorization", f"Bearer {node.access_key}:{node.secret_key}"), ("x-forwarded-proto", "http")]
+    with proxy.channel() as channel:
+        request = objects_pb2.HeadObjectRequest(bucket=bucket, key="k")
+        objects_pb2_grpc.ObjectServiceStub(channel).HeadObject(request, metadata=metadata, timeout=60)
 
 
 def test_grpc_health_reflection_and_a_token(proxy: Proxy, node: RunningNode) -> None:
