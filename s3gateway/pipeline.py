@@ -81,7 +81,9 @@ class Pipeline:
         accounts = services.accounts
         self._accounts = None if accounts is None else AccountAdapter(accounts, self._authenticator, settings)
         vectors = services.vectors
-        self._vectors = None if vectors is None else VectorAdapter(vectors, self._authenticator, settings)
+        self._vectors = (
+            None if vectors is None else VectorAdapter(vectors, self._authenticator, settings, services.objects)
+        )
 
     async def run(self, context: RequestContext, stream: RequestStream, now_seconds: float, flight: Flight) -> Response:
         """Fills `context` as it goes. Raises S3Error, `ClientDisconnected`, or what nobody expected."""

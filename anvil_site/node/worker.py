@@ -116,7 +116,8 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         relations = DjangoRelations()
         stack.callback(relations.close)
         assert options.jwt_secret is not None  # given with the database URLs, or generated
-        evaluations = Evaluations(relations, Callers(directory, options.jwt_secret, SYSTEM_CLOCK))
+        callers = Callers(directory, options.jwt_secret, SYSTEM_CLOCK, gateway.authorizer.condition_values)
+        evaluations = Evaluations(relations, callers)
         health = _health(node, readiness, exposition)
         api = _api(options, node, health, gateway, evaluations)
         limits = _limits(options)

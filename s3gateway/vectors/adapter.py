@@ -73,7 +73,7 @@ class VectorAdapter:
         store: VectorStore,
         authenticator: Authenticator,
         settings: GatewaySettings,
-        objects: ObjectStore | None = None,
+        objects: ObjectStore,
     ) -> None:
         """`objects` keeps the quotas."""
         self._objects = objects
@@ -122,7 +122,7 @@ class VectorAdapter:
 
     async def _require_room(self, principal: Principal, size: int) -> None:
         """Raise `StorageQuotaExceeded` unless the tenant's byte quota has `size` bytes left."""
-        if principal.quota_bytes is None or self._objects is None:
+        if principal.quota_bytes is None:
             return
         # Vectors are in no bucket, so only the tenant's quota applies.
         quotas = Quotas(tenant=Quota(principal.quota_bytes))

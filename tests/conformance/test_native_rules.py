@@ -246,4 +246,4 @@ def test_iam_policies_govern_relationships(s3_node: S3Node, channel: grpc.Channe
     read = service.PermissionsServiceStub(channel).ReadRelationships
     request = authzed.ReadRelationshipsRequest(relationship_filter={"resource_type": "folder"})
     assert error_of(lambda: list(read(request, metadata=metadata))) == ("" if allowed else "AccessDenied")
-    assert allowed or not is_admitted_by_authzen(app, **{"anvil-client-address": "10.0.0.1"})
+    assert is_admitted_by_authzen(app, **{"anvil-client-address": "10.0.0.1"}) is allowed

@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import io
+import tarfile
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -151,3 +153,30 @@ def test_who_is_not_let_in_delivers_nothing_of_others(
     assert s3_node.main.raw("POST", f"/{unwelcome}", "logging").code == "AccessDenied"
     assert s3.list_objects_v2(Bucket=target)["KeyCount"] == before
     assert flush(s3_node.main, welcome)
+
+
+@pytest.mark.parametrize("journal", [False, True])
+def test_archive_entries_and_link_targets_are_logged(
+    s3_node: S3Node, s3: Any, bucket: str, target: str, journal: bool
+) -> None:
+    log_into(s3_node.main, bucket, target, "<LoggingType>Journal</LoggingType>" if journal else "")
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w") as entries:
+        for name in ("a", "_anvil/b"):
+            entries.addfile(tarfile.TarInfo(name))
+    options = {"snowball-auto-extract": "true", "minio-snowball-ignore-errors": "true"}
+    logged: set[tuple[str, ...]] = set()
+
+    def is_logged() -> bool:
+        """Other workers hear of the rule a moment later."""
+        s3.put_object(Bucket=bucket, Key="all.tar", Body=archive.getvalue(), Metadata=options)
+        s3.put_object(Bucket=bucket, Key="link", Metadata={"anvil-link": "a"})
+        s3.head_object(Bucket=bucket, Key="link")
+        lines = lines_of(s3, target, flush(s3_node.main, bucket))
+        logged.update((line[3], line[4]) if journal else (line[6], line[7], line[9]) for line in lines)
+        if journal:
+            return logged == {("REST.PUT.OBJECT", "a"), ("REST.PUT.OBJECT", "link")}
+        entries = {("BATCH.PUT.OBJECT", "a", "200"), ("BATCH.PUT.OBJECT", "_anvil/b", "403")}
+        return logged >= {*entries, ("LINK.GET.OBJECT", "a", "200")}
+
+    wait_until(is_logged, "the entries and the target are logged")

@@ -129,6 +129,13 @@ def test_a_tenant_is_bound_over_all_its_buckets_and_slowed_where_it_asks_too_fas
     s3_node.manage("tenants_set_quota", "--name", "bounded", "--bytes", "20")
     message = message_once_refused(lambda: app.s3().put_object(Bucket="bounded-1", Key="more", Body=bytes(11)))
     assert message.startswith("The quota of the tenant 'bounded' is 20 bytes: ")
+    vectors, index = app.client("s3vectors"), {"vectorBucketName": "bounded", "indexName": "index"}
+    vectors.create_vector_bucket(vectorBucketName="bounded")
+    vectors.create_index(**index, dataType="float32", dimension=1, distanceMetric="euclidean")
+    one = [{"key": "a", "data": {"float32": [1.0]}}]
+    assert refusal(vectors.put_vectors, **index, vectors=one) == (402, "ServiceQuotaExceededException")
+    s3.delete_object(Bucket="bounded-2", Key="k")
+    vectors.put_vectors(**index, vectors=one)
 
     s3_node.manage("tenants_set_rates", "--name", "bounded", "--requests-per-second", "1", "--request-burst", "4")
     deadline = time.monotonic() + PATIENCE_SECONDS

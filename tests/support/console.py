@@ -25,7 +25,7 @@ KEY_RING = KeyRing("test", {"test": bytes(range(32))})
 def installed_deployment() -> Iterator[Deployment]:
     """Over the region us-east-1, which exists then."""
     side = RegionalSide("us-east-1", RegionalBucketStates())
-    made = Deployment(KEY_RING, side, explain=partial(explain, accountless=""))
+    made = Deployment(KEY_RING, side, explain=partial(explain, accountless="", region=side.region))
     regions.ensure("us-east-1", origin=ORIGIN)
     deployment.install(made)
     try:
