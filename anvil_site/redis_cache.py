@@ -1,9 +1,10 @@
-"""The console's cache in Redis; while Redis does not answer, each worker caches for itself, as without Redis."""
+"""The console's cache in Redis; while Redis does not answer, each worker caches for itself."""
 
 from __future__ import annotations
 
 import importlib
 import logging
+from collections.abc import Iterable
 from typing import Any
 
 from django.core.cache.backends import redis as backend
@@ -29,6 +30,9 @@ class RedisCache(backend.RedisCache):
 
     def get(self, key: Any, default: Any = None, version: int | None = None) -> Any:
         return self._ask("get", key, default, version=version)
+
+    def get_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
+        return dict(self._ask("get_many", list(keys), version=version))
 
     def set(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> None:
         self._ask("set", key, value, timeout=timeout, version=version)

@@ -6,6 +6,8 @@ from django.contrib import admin
 from django.urls import include, path
 from django.views.generic import RedirectView
 
+from control.sign_in_page import sign_in_page
+
 # Here rather than when Django is set up: only a process that serves the console pays for loading it.
 admin.autodiscover()
 
@@ -13,6 +15,7 @@ handler500 = "control.api.problems.server_error"
 
 urlpatterns = [
     path("", RedirectView.as_view(pattern_name="admin:index")),
+    path("admin/login/", sign_in_page),
     path("admin/", admin.site.urls),
     path("api/v1/", include("control.api.urls")),
 ]

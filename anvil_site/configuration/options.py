@@ -147,7 +147,10 @@ class Options(DataOptions):
         unit="seconds",
     )
     cache_backend: str = _option(
-        "CACHE_BACKEND", kinds.choice("local", "redis"), "local", "Backend of the console's cache."
+        "CACHE_BACKEND",
+        kinds.choice("local", "redis"),
+        "local",
+        "Where failed sign-ins are counted: in the global database (local) or in Redis.",
     )
     cache_ttl_seconds: float = _option(
         "CACHE_TTL",

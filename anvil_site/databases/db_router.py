@@ -19,6 +19,7 @@ ALIAS_BY_APP_LABEL = {
     "auth": GLOBAL_ALIAS,
     "authtoken": GLOBAL_ALIAS,
     "contenttypes": GLOBAL_ALIAS,
+    "django_cache": GLOBAL_ALIAS,
     "sessions": GLOBAL_ALIAS,
     "metadata": REGIONAL_ALIAS,
 }

@@ -79,6 +79,7 @@ UNFOLD = {
     ],
     "STYLES": [lambda request: static("control/console.css"), lambda request: static("control/charts.css")],
     "SHOW_HISTORY": False,  # the audit trail has it, with what commands, apps and the REST API did
+    "LOGIN": {"form": "control.sign_in_page.SignInForm"},
     "SHOW_VIEW_ON_SITE": False,
     "DASHBOARD_CALLBACK": "control.admin.dashboard.fill",
     "SIDEBAR": {"navigation": navigation},

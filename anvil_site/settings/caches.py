@@ -1,4 +1,4 @@
-"""The console's cache: in each worker, or one Redis for all (then sign-in throttling counts over all workers)."""
+"""The console's cache, which counts failed sign-ins for all workers: in the global database, or in Redis."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ def _cache() -> dict[str, Any]:
     timeout_seconds = float(option_text("CACHE_TTL", os.environ))
     if option_text("CACHE_BACKEND", os.environ) != "redis":
         return {
-            "BACKEND": "django.core.cache.backends.locmem.LocMemCache",
+            "BACKEND": "django.core.cache.backends.db.DatabaseCache",
+            "LOCATION": "control_cacheentry",
             "TIMEOUT": timeout_seconds,
             "OPTIONS": {"MAX_ENTRIES": 10_000},
         }

@@ -17,8 +17,6 @@ REST_FRAMEWORK = {
     "DEFAULT_RENDERER_CLASSES": ["rest_framework.renderers.JSONRenderer"],
     "DEFAULT_PARSER_CLASSES": ["control.api.parsers.SavedJSONParser"],
     "DEFAULT_SCHEMA_CLASS": "control.api.description.DescribedSchema",
-    # Each worker counts for itself: enough to make guessing passwords hopeless.
-    "DEFAULT_THROTTLE_RATES": {"sign_in": "10/min"},
     "DEFAULT_VERSIONING_CLASS": None,
     "TEST_REQUEST_DEFAULT_FORMAT": "json",
 }

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from django.urls import include, path, re_path
 from drf_spectacular.utils import extend_schema
 from drf_spectacular.views import SpectacularAPIView, SpectacularSwaggerView
 from rest_framework.authtoken.views import ObtainAuthToken
-from rest_framework.exceptions import NotFound
+from rest_framework.exceptions import NotFound, Throttled
 from rest_framework.parsers import FormParser
 from rest_framework.request import Request
+from rest_framework.response import Response
 from rest_framework.routers import SimpleRouter
-from rest_framework.throttling import ScopedRateThrottle
 from rest_framework.views import APIView
 
 from control.api.parsers import SavedJSONParser
@@ -33,6 +34,7 @@ from control.api.v1.tasks import LeaseViewSet, TaskViewSet
 from control.api.v1.tenants import TenantViewSet
 from control.api.v1.users import UserViewSet
 from control.api.v1.webhooks import WebhookViewSet
+from control.sign_in import TooManyAttempts, sign_in_attempt
 
 router = SimpleRouter()
 router.register("regions", RegionViewSet)
@@ -60,8 +62,14 @@ class TokenView(ObtainAuthToken):
     """The token goes into `Authorization: Token ...`; it acts with its user's role."""
 
     parser_classes = (SavedJSONParser, FormParser)
-    throttle_classes = (ScopedRateThrottle,)
-    throttle_scope = "sign_in"
+
+    def post(self, request: Request, *args: Any, **kwargs: Any) -> Response:
+        username = request.data.get("username", "") if isinstance(request.data, Mapping) else ""
+        try:
+            with sign_in_attempt(request._request, str(username).strip()):
+                return super().post(request, *args, **kwargs)
+        except TooManyAttempts as error:
+            raise Throttled(error.wait_seconds, "There were too many failed attempts to sign in.") from None
 
 
 class NothingView(APIView):

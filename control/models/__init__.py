@@ -8,6 +8,7 @@ from control.models.audit import AuditEntry
 from control.models.backup_schedule import BackupSchedule
 from control.models.bucket import Bucket, BucketPhase
 from control.models.bucket_document import BucketDocument
+from control.models.cache_entry import CacheEntry
 from control.models.cell import Cell
 from control.models.credential import Credential
 from control.models.encryption_key import EncryptionKey, EncryptionKeyVersion
@@ -36,6 +37,7 @@ __all__ = [
     "Bucket",
     "BucketDocument",
     "BucketPhase",
+    "CacheEntry",
     "Cell",
     "Credential",
     "EncryptionKey",

@@ -5,11 +5,9 @@ from __future__ import annotations
 from unittest.mock import Mock
 
 import pytest
-from django.core.cache import cache
 from django.db import OperationalError
 from django.test import Client
 from rest_framework.test import APIClient
-from rest_framework.throttling import SimpleRateThrottle
 
 from control.api.urls import router
 from control.api.v1.cluster import ClusterView
@@ -53,7 +51,6 @@ def test_viewer_may_change_nothing(resource: str, viewer_client: APIClient) -> N
 
 
 def test_token_signs_in_and_ends_with_its_user(admin: AdminUser, viewer: AdminUser) -> None:
-    cache.clear()
     given = APIClient().post("/api/v1/token/", {"username": "vic", "password": PASSWORD}, format="json")
     assert given.status_code == 200
     client = APIClient(headers={"Authorization": f"Token {given.json()['token']}"})
@@ -64,7 +61,6 @@ def test_token_signs_in_and_ends_with_its_user(admin: AdminUser, viewer: AdminUs
 
 def test_a_new_password_ends_the_token(client: APIClient, viewer: AdminUser) -> None:
     """By whatever way it is set: for the user through the API, or by the user in the console."""
-    cache.clear()
     password = PASSWORD
     for number, way in enumerate(("api", "console")):
         given = APIClient().post("/api/v1/token/", {"username": "vic", "password": password}, format="json")
@@ -80,19 +76,6 @@ def test_a_new_password_ends_the_token(client: APIClient, viewer: AdminUser) -> 
             fields = {"old_password": old, "new_password1": password, "new_password2": password}
             assert browser.post("/admin/password_change/", fields).status_code == 302
         assert holder.get("/api/v1/tenants/").status_code == 401
-
-
-def test_guessing_passwords_is_slowed_down(admin: AdminUser, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(SimpleRateThrottle, "timer", staticmethod(lambda: 1_800_000_000.0))  # eleven may take a minute
-    cache.clear()
-    client = APIClient()
-    answers = [
-        client.post("/api/v1/token/", {"username": "ada", "password": f"guess-{n}"}, format="json") for n in range(11)
-    ]
-    assert [answer.status_code for answer in answers[:10]] == [400] * 10
-    assert answers[10].status_code == 429
-    assert int(answers[10]["Retry-After"]) >= 1
-    cache.clear()
 
 
 def test_taken_name_is_a_conflict_with_a_stable_type(client: APIClient) -> None:

@@ -1,0 +1,63 @@
+"""The limit on failed sign-ins, shared by the console's form and `/api/v1/token/`.
+
+An attempt holds one of a fixed number of slots in the shared cache for a minute. It takes the slot before the password
+is checked, so parallel attempts cannot exceed the limit, and a successful one gives the slot back.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import math
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from ipaddress import IPv6Address, IPv6Network, ip_address
+from typing import Final
+
+from django.core.cache import cache
+from django.http import HttpRequest
+
+WINDOW_SECONDS: Final = 60
+PER_ADDRESS: Final = 10
+PER_USER: Final = 30
+"""Higher than `PER_ADDRESS`, so that a single address cannot lock a user out."""
+
+
+class TooManyAttempts(Exception):
+    def __init__(self, wait_seconds: int) -> None:
+        super().__init__(f"There were too many failed attempts to sign in. Try again in {wait_seconds} seconds.")
+        self.wait_seconds = wait_seconds
+
+
+@contextmanager
+def sign_in_attempt(request: HttpRequest, username: str) -> Iterator[None]:
+    """Wrap the check of a password. The attempt counts as failed if the block raises. Raises `TooManyAttempts`."""
+    slots = [_take_slot(f"address:{_network_of(request)}", PER_ADDRESS)]
+    try:
+        slots.append(_take_slot(f"user:{hashlib.sha256(username.encode(errors='replace')).hexdigest()}", PER_USER))
+    except TooManyAttempts:
+        cache.delete(slots[0])
+        raise
+    yield
+    for slot in slots:
+        cache.delete(slot)
+
+
+def _take_slot(subject: str, limit: int) -> str:
+    slots, now = [f"sign-in:{subject}:{number}" for number in range(limit)], time.time()
+    free_at = cache.get_many(slots)
+    for slot in slots:
+        if slot not in free_at and cache.add(slot, now + WINDOW_SECONDS, WINDOW_SECONDS):
+            return slot
+    raise TooManyAttempts(max(1, math.ceil(min(free_at.values(), default=now + WINDOW_SECONDS) - now)))
+
+
+def _network_of(request: HttpRequest) -> str:
+    """Return the client's address as the listener reports it, or its /64 for IPv6, where one host has many."""
+    try:
+        address = ip_address(request.META.get("REMOTE_ADDR", ""))
+    except ValueError:
+        return "unknown"
+    if not isinstance(address, IPv6Address):
+        return str(address)
+    return str(address.ipv4_mapped or IPv6Network((int(address), 64), strict=False))

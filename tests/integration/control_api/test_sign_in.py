@@ -1,0 +1,63 @@
+"""The limit on failed sign-ins, which the console's form and `/api/v1/token/` share."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from django.db.models import F
+from django.test import Client
+
+from control.models import AdminUser, CacheEntry
+from tests.support.console import PASSWORD
+
+pytestmark = pytest.mark.django_db(databases=["default", "regional"])
+
+FORM, API = "/admin/login/", "/api/v1/token/"
+
+
+@pytest.fixture(autouse=True)
+def fast_hashes(settings: Any) -> None:
+    settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
+
+
+@pytest.fixture
+def user(fast_hashes: None, admin: AdminUser) -> AdminUser:
+    admin.set_password(PASSWORD)
+    admin.save()
+    return admin
+
+
+def attempt(path: str, password: str, address: str = "192.0.2.1", **headers: str) -> Any:
+    body = f"username=ada&password={password}"
+    return Client().post(path, body, "application/x-www-form-urlencoded", REMOTE_ADDR=address, headers=headers)
+
+
+@pytest.mark.usefixtures("user")
+def test_failed_attempts_of_an_address_are_limited_on_both_ways() -> None:
+    for _ in range(6):
+        assert (attempt(FORM, PASSWORD).status_code, attempt(API, PASSWORD).status_code) == (302, 200)
+    for number in range(5):
+        forged = {"X-Forwarded-For": f"10.0.0.{number}"}
+        assert (attempt(FORM, "guess").status_code, attempt(API, "guess", **forged).status_code) == (200, 400)
+    for path in (FORM, API):
+        refused = attempt(path, PASSWORD)
+        assert refused.status_code == 429
+        assert 1 <= int(refused["Retry-After"]) <= 61
+        assert "too many failed attempts" in refused.text
+    assert attempt(API, PASSWORD, "192.0.2.2").status_code == 200, "one address does not lock the user out"
+    assert CacheEntry.objects.update(expires=F("expires") - timedelta(minutes=1)), "all workers share the table"
+    assert attempt(FORM, PASSWORD).status_code == 302
+
+
+@pytest.mark.usefixtures("user")
+def test_failed_attempts_for_a_user_are_limited_over_all_addresses() -> None:
+    assert {attempt(API, "guess", f"192.0.2.{number}").status_code for number in range(30)} == {400}
+    assert attempt(FORM, PASSWORD, "198.51.100.1").status_code == 429
+
+
+@pytest.mark.usefixtures("user")
+def test_the_addresses_of_one_ipv6_network_count_as_one() -> None:
+    statuses = [attempt(API, "guess", f"2001:db8::{number + 1}").status_code for number in range(11)]
+    assert statuses == [400] * 10 + [429]
