@@ -16,7 +16,7 @@ from django.db import transaction
 from django.db.models import Prefetch, QuerySet
 
 from control.deployment import RegionalSide
-from control.identities import app_principal, load_app, load_role
+from control.identities import app_principal, load_app, load_console_user, load_role
 from control.lookup_cache import LookupCache
 from control.models import Bucket, BucketDocument, BucketPhase
 from control.models import Credential as CredentialRow
@@ -88,7 +88,12 @@ class DjangoDirectory:
         self._apps: LookupCache[Principal] = cache(
             "apps", lambda app_id: self._readers.submit(load_app, app_id, accountless_tenant), capacity=capacity
         )
-        self._sessions = Sessions(key_ring, self.credential, self._roles.get)
+        # Changes of console users are not announced, so these entries always expire within a second.
+        console_users: LookupCache[str] = cache(
+            "console users", lambda stamp: self._readers.submit(load_console_user, stamp), capacity=capacity
+        )
+        console_users.cap_age(DISCONNECTED_TTL_SECONDS)
+        self._sessions = Sessions(key_ring, self.credential, self._roles.get, console_users.get)
         self._buckets: LookupCache[BucketRecord] = cache(
             "buckets",
             lambda name: self._readers.submit(load_bucket, name),

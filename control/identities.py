@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from control.models import App, IamRole
+from control.models import AdminUser, App, IamRole
 from control.services.accounts.allowances import rates_of
 from control.services.iam import managed
 from control.services.iam.sources import policies_of
@@ -56,6 +56,17 @@ def load_app(app_id: str, accountless_tenant: str) -> Principal | None:
 def load_role(role_id: str, accountless_tenant: str) -> Principal | None:
     row = IamRole.objects.select_related("tenant", "boundary").filter(pk=role_id, tenant__enabled=True).first()
     return None if row is None else role_principal(row, accountless_tenant=accountless_tenant)
+
+
+def console_user_stamp(user: AdminUser) -> str:
+    """Return what identifies a console user together with the rights that the user has now."""
+    return f"{user.pk}:{user.role}:{user.tenant_id or ''}"
+
+
+def load_console_user(stamp: str) -> str | None:
+    """Return the stamp if it is still that of an active user, else None."""
+    user = AdminUser.objects.filter(pk=stamp.partition(":")[0], is_active=True).first()
+    return stamp if user is not None and console_user_stamp(user) == stamp else None
 
 
 def _policies(owner: App | IamRole) -> IdentityPolicies | None:

@@ -32,15 +32,17 @@ class Sessions:
         key_ring: KeyRing,
         credential: Callable[[str], Awaitable[Credential | None]],
         role: Callable[[str], Awaitable[Principal | None]],
+        console_user: Callable[[str], Awaitable[str | None]],
     ) -> None:
-        """`credential` and `role` look up by access key and by id; both cache."""
+        """`credential`, `role` and `console_user` look up by access key, id and stamp. All of them cache."""
+        self._console_user = console_user
         self._key_ring = key_ring
         self._credential = credential
         self._role = role
         self._kept: dict[str, _Kept] = {}
 
     async def find(self, access_key: str, token: str) -> Credential | None:
-        """None where the role or the credential behind it is gone. Raises `InvalidToken`."""
+        """None where the role, credential or console user behind it is gone. Raises `InvalidToken`."""
         kept = self._kept.get(token)
         if kept is None:
             kept = _Kept(open_claims(self._key_ring, token))
@@ -58,6 +60,8 @@ class Sessions:
         return kept.credential
 
     async def _behind(self, claims: SessionClaims) -> Principal | None:
+        if claims.console_user and await self._console_user(claims.console_user) is None:
+            return None
         if claims.kind is PrincipalKind.ROLE:
             return await self._role(claims.behind)
         credential = await self._credential(claims.behind)

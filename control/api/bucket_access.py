@@ -12,7 +12,7 @@ from rest_framework.request import Request
 from control.deployment import installed
 from control.models import AdminUser, Bucket
 from control.objects.client import BucketObjects, StoreRefusal
-from control.objects.identities import identities_of, identity_named, signing_key
+from control.objects.identities import Identity, identities_of, identity_named, signing_key
 from control.objects.port import StoreSilent
 from dataplane.errors import NoSuchResource, Unavailable
 
@@ -23,17 +23,21 @@ IDENTITY_HELP: Final = (
 )
 
 
+def identity_of(bucket: Bucket, identity: str) -> Identity:
+    """Return the named identity, or the tenant's usual one if the name is empty. Raises `NoSuchResource`."""
+    if identity:
+        return identity_named(bucket.tenant_id, identity)
+    if found := identities_of(bucket.tenant_id):
+        return found[0]
+    raise NoSuchResource("app with an enabled credential in the tenant", bucket.tenant.name)
+
+
 def objects_of(request: Request, bucket: Bucket, identity: str = "", *, seconds: int = SIGNED_SECONDS) -> BucketObjects:
     """For `seconds`. Raises `NoSuchResource`, `Unavailable`."""
     deployment = installed()
     if deployment.store is None:
         raise Unavailable("This process does not serve objects.")
-    if identity:
-        chosen = identity_named(bucket.tenant_id, identity)
-    elif found := identities_of(bucket.tenant_id):
-        chosen = found[0]
-    else:
-        raise NoSuchResource("app with an enabled credential in the tenant", bucket.tenant.name)
+    chosen = identity_of(bucket, identity)
     assert isinstance(request.user, AdminUser), "only they are let in"
     key = signing_key(
         chosen, request.user, region=deployment.store.region, key_ring=deployment.key_ring, seconds=seconds

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from email.header import decode_header, make_header
 from email.utils import parsedate_to_datetime
+from http import HTTPStatus
 from typing import Final
-from urllib.parse import quote
+from urllib.parse import quote, unquote, urlencode
 from xml.sax.saxutils import escape
 
 from control.objects.client import BucketObjects, StoreRefusal
-from control.objects.documents import Version, read_delete_errors, read_tags, read_versions
+from control.objects.documents import Version, read_acl_headers, read_delete_errors, read_tags, read_versions
 from control.objects.signing import object_path
 
 METADATA: Final = "x-amz-meta-"
@@ -28,6 +29,9 @@ _KEPT: Final = (
     "x-amz-server-side-encryption-aws-kms-key-id",
 )
 """What a copy does not take over by itself."""
+_LINK: Final = f"{METADATA}anvil-link"
+_ENCODED: Final = re.compile(r"=\?UTF-8\?B\?([A-Za-z0-9+/=]*)\?=")
+_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
 MAX_VERSIONS: Final = 100
 """Of one object on its page."""
 MAX_DELETES: Final = 1_000
@@ -52,11 +56,17 @@ class Details:
 
 
 def _readable(value: str) -> str:
-    """S3 answers what is not ASCII as mail programs write it: `=?UTF-8?B?S8O2bG4=?=`."""
+    """Decode a value that the store sent as `=?UTF-8?B?S8O2bG4=?=`, which is how it sends what is not ASCII.
+
+    Anything else is the user's own text, even if it looks like an encoded word. Control characters stay encoded,
+    because a form field cannot hold them.
+    """
+    encoded = _ENCODED.fullmatch(value)
     try:
-        return str(make_header(decode_header(value)))
-    except (LookupError, ValueError):
+        text = value if encoded is None else base64.b64decode(encoded[1], validate=True).decode()
+    except ValueError:
         return value
+    return value if _CONTROL.search(text) else text
 
 
 def describe(objects: BucketObjects, key: str, version: str = "") -> Details:
@@ -82,21 +92,62 @@ def set_tags(objects: BucketObjects, key: str, tags: Sequence[tuple[str, str]]) 
     send_document(objects, "PUT", key, "tagging", f"<Tagging><TagSet>{lines}</TagSet></Tagging>")
 
 
-def set_metadata(objects: BucketObjects, key: str, headers: Mapping[str, str]) -> None:
-    """Copies the object onto itself, as S3 has it: the bytes stay where they are. `headers`: all that it has then."""
-    source = {"x-amz-copy-source": object_path(objects.bucket, key), "x-amz-metadata-directive": "REPLACE"}
-    objects.ask("PUT", key, headers={**headers, **_kept(objects, key), **source})
+def link_target(objects: BucketObjects, found: Details) -> str | None:
+    """Return the key that the object points to, or None if it is no link.
+
+    HEAD describes the target, so only a listing tells a link from a plain object that has the same metadata.
+    """
+    if _LINK not in found.headers:
+        return None
+    version_id = found.headers.get("x-amz-version-id", "null")
+    if any(each.id == version_id and each.size for each in versions_if_allowed(objects, found.key)):
+        return None
+    return unquote(_readable(found.headers[_LINK]).partition("?")[0])
+
+
+def set_metadata(objects: BucketObjects, key: str, headers: Mapping[str, str]) -> Details:
+    """Replace all metadata by copying the object onto itself, and return what it was like before.
+
+    Raises `StoreRefusal`, also for a link: the copy would replace it with its target.
+    """
+    found = describe(objects, key)
+    if (target := link_target(objects, found)) is not None:
+        raise StoreRefusal(HTTPStatus.CONFLICT, "", f"This is a link. Change the metadata of its target, {target}.")
+    source = {
+        "x-amz-copy-source": object_path(objects.bucket, key),
+        "x-amz-copy-source-if-match": found.headers["etag"],
+        "x-amz-metadata-directive": "REPLACE",
+    }
+    objects.ask("PUT", key, headers={**headers, **_kept(found), **_acl_of(objects, key), **source})
+    return found
 
 
 def restore(objects: BucketObjects, key: str, version: str) -> None:
-    """Makes a copy of the version the newest one."""
-    source = {"x-amz-copy-source": f"{object_path(objects.bucket, key)}?versionId={quote(version)}"}
-    objects.ask("PUT", key, headers={**_kept(objects, key, version), **source})
+    """Make a copy of the version, with its ACL, the newest one. A link is restored as a link."""
+    found, acl = describe(objects, key, version), _acl_of(objects, key, version)
+    if link_target(objects, found) is None:
+        source = {"x-amz-copy-source": f"{object_path(objects.bucket, key)}?versionId={quote(version)}"}
+        objects.ask("PUT", key, headers={**_kept(found), **acl, **source})
+    else:
+        tags = tags_of(objects, key, version)
+        tagging = {"x-amz-tagging": urlencode(tags)} if tags else {}
+        objects.ask("PUT", key, headers={_LINK: found.headers[_LINK], **acl, **tagging})
 
 
-def _kept(objects: BucketObjects, key: str, version: str = "") -> dict[str, str]:
-    headers = describe(objects, key, version).headers
-    return {name: headers[name] for name in _KEPT if name in headers}
+def _kept(found: Details) -> dict[str, str]:
+    return {name: found.headers[name] for name in _KEPT if name in found.headers}
+
+
+def _acl_of(objects: BucketObjects, key: str, version: str = "") -> dict[str, str]:
+    """Return the headers that give a copy the object's ACL. Without them a copy is private."""
+    try:
+        reply = objects.ask("GET", key, query=[("acl", ""), *_of_version(version)], headers={"x-anvil-stored-acl": "1"})
+    except StoreRefusal as refusal:
+        if refusal.status != HTTPStatus.FORBIDDEN:
+            raise
+        reason = "Nothing was changed: to keep the object's ACL, this identity needs s3:GetObjectAcl."
+        raise StoreRefusal(refusal.status, refusal.code, reason) from None
+    return read_acl_headers(reply.body)
 
 
 def delete(objects: BucketObjects, items: Sequence[tuple[str, str]]) -> list[str]:

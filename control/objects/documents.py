@@ -122,5 +122,18 @@ def read_tags(body: bytes) -> dict[str, str]:
     return {_text(tag, "Key"): _text(tag, "Value") for tag in tags}
 
 
+def read_acl_headers(body: bytes) -> dict[str, str]:
+    """Return the `x-amz-grant-*` headers that reproduce an ACL. There are none for an ACL that is private."""
+    root = fromstring(body)
+    grantees: dict[str, list[str]] = {}
+    for grant in root.iter(f"{_NAMESPACE}Grant"):
+        header = "x-amz-grant-" + _text(grant, "Permission").lower().replace("_", "-")
+        for grantee in _all(grant, "Grantee"):
+            uri = _text(grantee, "URI")
+            grantees.setdefault(header, []).append(f'uri="{uri}"' if uri else f'id="{_text(grantee, "ID")}"')
+    private = {"x-amz-grant-full-control": [f'id="{_text(owner, "ID")}"' for owner in _all(root, "Owner")]}
+    return {} if grantees == private else {header: ", ".join(names) for header, names in grantees.items()}
+
+
 def read_delete_errors(body: bytes) -> list[str]:
     return [f"{_text(error, 'Key')}: {_text(error, 'Message')}" for error in _all(fromstring(body), "Error")]

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from django.db.models import QuerySet
 
 from control.iam.keys import TEMPORARY_KEY, new_key_id
+from control.identities import console_user_stamp
 from control.models import AdminUser, Credential, IamRole
 from control.objects.signing import SigningKey
 from dataplane.access.policy.principals import ROOT_APP
@@ -78,7 +79,7 @@ def identity_named(tenant_id: int, value: str) -> Identity:
 
 
 def signing_key(identity: Identity, user: AdminUser, *, region: str, key_ring: KeyRing, seconds: int) -> SigningKey:
-    """Valid for `seconds`, and no longer than what stands behind it."""
+    """Valid for `seconds`, and no longer than the identity and the user's own account and role."""
     now = int(time.time())
     name = user.get_username()[:_NAME_LIMIT]
     claims = SessionClaims(
@@ -88,6 +89,7 @@ def signing_key(identity: Identity, user: AdminUser, *, region: str, key_ring: K
         behind=identity.behind,
         session=Session(name, now, now + seconds, source_identity=name),
         policies=None if user.changes_objects else (_LOOKS,),
+        console_user=console_user_stamp(user),
     )
     return SigningKey(claims.access_key, claims.secret_key, seal_claims(key_ring, claims), region)
 

@@ -37,6 +37,8 @@ class SessionClaims:
     policies: tuple[str, ...] | None = None
     """Session policies, which together bound it; None: nothing does."""
     tags: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    console_user: str = ""
+    """The console user who made it, with the role and tenant of that time. It ends when any of these changes."""
 
 
 def seal_claims(key_ring: KeyRing, claims: SessionClaims) -> str:
@@ -55,6 +57,7 @@ def seal_claims(key_ring: KeyRing, claims: SessionClaims) -> str:
             "t": dict(claims.tags),
             "d": session.source_identity,
             "r": session.transitive_tags,
+            **({"u": claims.console_user} if claims.console_user else {}),
         },
         separators=(",", ":"),
     )
@@ -86,6 +89,7 @@ def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
         session=Session(said["n"], said["i"], said["e"], said.get("d", ""), tuple(said.get("r", ()))),
         policies=None if said["p"] is None else tuple(said["p"]),
         tags={key: tuple(values) for key, values in said["t"].items()},
+        console_user=said.get("u", ""),
     )
 
 

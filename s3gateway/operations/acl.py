@@ -31,7 +31,10 @@ async def put_bucket_acl(call: Call) -> Response:
 
 
 async def get_object_acl(call: Call) -> Response:
-    """GetObjectAcl: who may read a public bucket may read its owner's objects, whatever their ACL says."""
+    """GetObjectAcl: who may read a public bucket may read its owner's objects, whatever their ACL says.
+
+    With the header `x-anvil-stored-acl` that grant is left out, for a caller who is about to copy the ACL.
+    """
     named = call.version_id
     bucket = call.bucket
     version = await call.find_object()
@@ -39,7 +42,8 @@ async def get_object_acl(call: Call) -> Response:
     owner = enforced or version.owner or bucket.tenant_name
     everyone = AclGrant(Group.ALL_USERS, Permission.READ)
     grants = read_acl("" if enforced else version.acl, owner)
-    if bucket.public_read and owner == bucket.tenant_name and everyone not in grants:
+    is_public = bucket.public_read and owner == bucket.tenant_name and b"x-anvil-stored-acl" not in call.request.headers
+    if is_public and everyone not in grants:
         grants = (everyone, *grants)
     return xml_response(acl_document(owner, grants), headers=read_version_headers(version, named=named is not None))
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import urllib.error
+import urllib.parse
 import urllib.request
+from typing import Any
 
 import boto3
 import pytest
@@ -101,3 +103,63 @@ def test_folder_tags_and_metadata_are_kept(admin: ConsolePerson, bucket: str) ->
     for text in ("Köln &amp; Kiel", "text/x-notes", "größe", "a b"):
         assert f'value="{text}"' in shown
     assert admin.get(f"{PAGES}object/")[0] == 404
+
+
+def test_every_url_that_writes_is_in_the_audit_trail(node: RunningNode, admin: ConsolePerson, bucket: str) -> None:
+    assert admin.ask(f"{PAGES}upload/", step="whole", key="by-script")[0] == 200
+    assert admin.ask(f"{PAGES}upload/", step="finish", key="by-script", upload="x")[0] == 200
+    assert admin.ask(f"/api/v1/buckets/{BUCKET}/presign/", key="by-script", method="DELETE")[0] == 200
+    entries = [
+        each for each in json.loads(node.manage("audit_list", "--format", "json")) if "by-script" in each["target"]
+    ]
+    assert sorted(each["action"] for each in entries) == ["object.complete_upload", "object.presign", "object.upload"]
+    assert {each["actor"] for each in entries} == {f"user:{node.credentials['ANVIL_ADMIN_USER']}"}
+    for key in ("", "a\0", "\ud800", "x" * 2000):
+        assert admin.ask(f"{PAGES}upload/", step="whole", key=key)[0] == 400
+
+
+def test_a_file_may_be_as_large_as_an_object(admin: ConsolePerson, bucket: str) -> None:
+    largest = 10_000 * (5 << 30)
+    status, begun = admin.ask(f"{PAGES}upload/", step="begin", key="huge", size=largest)
+    assert (status, begun["part_bytes"]) == (200, 5 << 30)
+    status, refused = admin.ask(f"{PAGES}upload/", step="begin", key="huge", size=largest + 1)
+    assert (status, "48.8 TiB" in refused["error"]) == (400, True)
+
+
+@pytest.mark.parametrize("value", ["=?utf-8?b?a?=", "=?utf-7?q?+2AA-?=", "=?UTF-8?B?AA==?="])
+def test_metadata_that_only_looks_encoded_is_shown_as_it_is(
+    admin: ConsolePerson, s3: Any, bucket: str, value: str
+) -> None:
+    s3.put_object(Bucket=bucket, Key="odd", Metadata={"m": value})
+    status, page = admin.get(f"{PAGES}object/?key=odd")
+    assert (status, f'value="{value}"' in page) == (200, True)
+
+
+def test_saving_and_restoring_keep_acls_and_links(node: RunningNode, admin: ConsolePerson, s3: Any) -> None:
+    name = "kept"
+    s3.create_bucket(Bucket=name)
+    s3.put_bucket_versioning(Bucket=name, VersioningConfiguration={"Status": "Enabled"})
+    page = f"control/bucket/objects/{name}/object/?key="
+    first = s3.put_object(Bucket=name, Key="public", Body=b"text", ACL="public-read")["VersionId"]
+    grants = s3.get_object_acl(Bucket=name, Key="public")["Grants"]
+    for change in ({"action": "describe", "content-type": "text/x-new"}, {"action": "restore", "version": first}):
+        admin.post(f"{page}public", **change)
+        assert s3.get_object_acl(Bucket=name, Key="public")["Grants"] == grants
+    assert len(s3.list_object_versions(Bucket=name, Prefix="public")["Versions"]) == 3
+
+    link = s3.put_object(Bucket=name, Key="link", Metadata={"anvil-link": "public"})["VersionId"]
+    admin.post(f"{page}link", action="describe", metadata_name="a", metadata_value="b")
+    shown = admin.get(f"{page}link")[1]
+    assert "This is a link. Change the metadata of its target, public." in shown
+    assert "Save metadata" not in shown
+    admin.post(f"{page}link", action="restore", version=link)
+    assert [each["Size"] for each in s3.list_object_versions(Bucket=name, Prefix="link")["Versions"]] == [0, 0]
+    assert s3.get_object(Bucket=name, Key="link")["Body"].read() == b"text"
+
+    s3.put_object(Bucket=name, Key="private", Body=b"text", Metadata={"anvil-link": "is only metadata here"})
+    node.manage("buckets_set_public_access", "--bucket", name, "--allow", "true")
+    wait_until(lambda: len(s3.get_object_acl(Bucket=name, Key="private")["Grants"]) == 2, "the bucket is public")
+    admin.post(f"{page}private", action="describe", metadata_name="a", metadata_value="b")
+    assert s3.head_object(Bucket=name, Key="private")["Metadata"] == {"a": "b"}
+    node.manage("buckets_set_public_access", "--bucket", name, "--allow", "false")
+    wait_until(lambda: len(s3.get_object_acl(Bucket=name, Key="private")["Grants"]) == 1, "the object is private")

@@ -18,7 +18,7 @@ class _Stay(urllib.request.HTTPRedirectHandler):
 
 
 class ConsolePerson:
-    """Methods take paths below `/admin/` and return the status and the text, or the address that it redirects to."""
+    """Methods take paths relative to `/admin/`, and return the status and the text or the target of a redirect."""
 
     def __init__(self, node: RunningNode, username: str, password: str) -> None:
         self._url = node.credentials["ANVIL_ADMIN_URL"]
@@ -43,7 +43,7 @@ class ConsolePerson:
         token = next((cookie.value or "" for cookie in self._cookies if cookie.name == "anvil_csrf"), "")
         headers = {"X-CSRFToken": token, "Content-Type": content_type} if body is not None else {}
         try:
-            reply = self._opener.open(urllib.request.Request(self._url + path, body, headers))
+            reply = self._opener.open(urllib.request.Request(urllib.parse.urljoin(self._url, path), body, headers))
         except urllib.error.HTTPError as error:
             reply = error
         with reply:

@@ -70,7 +70,10 @@ class ObjectView(BucketView):
 
     def _about(self, key: str, version: str, found: Details | None) -> dict[str, Any]:
         tags = details.tags_if_allowed(self.objects, key, version) if found else None
+        target = details.link_target(self.objects, found) if found else None
         return {
+            "link_target": target,
+            "link_url": self.address(OBJECT, key=target or ""),
             "key": key,
             "name": download_name(key),
             "version": version,
@@ -157,7 +160,9 @@ class ObjectView(BucketView):
             case "describe":
                 given = {f"{METADATA}{name}".lower(): value for name, value in _pairs(request, "metadata")}
                 given |= {name: value for name in DESCRIPTIVE if (value := request.POST.get(name, "").strip())}
-                details.set_metadata(self.objects, key, given)
+                before = details.set_metadata(self.objects, key, given)
+                if any(name.startswith("x-amz-object-lock-") for name in before.headers):
+                    return "The metadata was saved as a new version. Retention and legal hold stay with the old one."
                 return "The metadata was saved."
             case "restore":
                 details.restore(self.objects, key, version)

@@ -14,9 +14,11 @@ from control.admin.base import origin_of
 from control.admin.object_browser.views import ScriptView, may_write, page_origin, store_endpoint
 from control.objects import trail
 from control.objects.uploads import Uploads
+from dataplane.objects.settings import MAX_OBJECT_BYTES
 
-MAX_FILE_BYTES = 5 << 40
-"""S3's limit of an object."""
+MAX_KEY_BYTES = 1024
+_AUDITED_STEPS = {"whole": "object.upload", "finish": "object.complete_upload", "cancel": "object.cancel_upload"}
+"""Steps that change an object or end an upload. A script can ask for them without `begin`."""
 
 
 class UploadView(ScriptView):
@@ -25,12 +27,13 @@ class UploadView(ScriptView):
         try:
             asked = json.loads(request.body)
             key, step = str(asked.get("key", "")), str(asked["step"])
+            key_bytes = len(key.encode())
             upload_id, number, size = (
                 str(asked.get("upload", "")),
                 int(asked.get("number", 0)),
                 int(asked.get("size", 0)),
             )
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except (ValueError, KeyError, TypeError, AttributeError, OverflowError):
             return self.misunderstood()
         origin = request.headers.get("Origin") or page_origin(request)
         uploads = Uploads(self.objects, store_endpoint(request, self.objects.access), origin)
@@ -38,26 +41,34 @@ class UploadView(ScriptView):
             return JsonResponse(uploads.probe())
         if not may_write(request):
             raise PermissionDenied
+        if not 0 < key_bytes <= MAX_KEY_BYTES or "\0" in key:
+            reason = f"A file needs a name of 1 to {MAX_KEY_BYTES} bytes without NUL; this one has {key_bytes} bytes."
+            return JsonResponse({"error": reason}, status=400)
         match step:
             case "begin":
                 return self._begin(request, uploads, key, size, asked)
             case "whole":
-                return JsonResponse(uploads.whole(key))
+                answer = uploads.whole(key)
             case "part":
-                return JsonResponse(uploads.part(key, upload_id, number))
+                answer = uploads.part(key, upload_id, number)
             case "parts":
-                return JsonResponse(uploads.parts(key, upload_id))
+                answer = uploads.parts(key, upload_id)
             case "finish":
-                return JsonResponse(uploads.finish(key, upload_id))
+                answer = uploads.finish(key, upload_id)
             case "cancel":
-                return JsonResponse(uploads.cancel(key, upload_id))
-        return JsonResponse({"error": f"There is no step {step!r}."}, status=400)
+                answer = uploads.cancel(key, upload_id)
+            case _:
+                return JsonResponse({"error": f"There is no step {step!r}."}, status=400)
+        if step in _AUDITED_STEPS:
+            trail.note(origin_of(request), _AUDITED_STEPS[step], self.bucket, key, identity=self.acting_as)
+        return JsonResponse(answer)
 
     def _begin(
         self, request: HttpRequest, uploads: Uploads, key: str, size: int, asked: dict[str, Any]
     ) -> HttpResponse:
-        if not key or not 0 <= size <= MAX_FILE_BYTES:
-            return JsonResponse({"error": "A file needs a name and has at most 5 TiB."}, status=400)
+        if not 0 <= size <= MAX_OBJECT_BYTES:
+            reason = f"A file can have at most {MAX_OBJECT_BYTES / (1 << 40):.1f} TiB; this one has {size} bytes."
+            return JsonResponse({"error": reason}, status=400)
         if not asked.get("replace") and uploads.exists(key):
             return JsonResponse({"exists": True})
         begun = uploads.begin(key, size, str(asked.get("type", "")))

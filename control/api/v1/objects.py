@@ -8,9 +8,11 @@ from typing import Any, Final
 from rest_framework import serializers
 from rest_framework.request import Request
 
-from control.api.bucket_access import IDENTITY_HELP, objects_of, refusals
+from control.api.bucket_access import IDENTITY_HELP, identity_of, objects_of, refusals
+from control.api.changes import origin_of
 from control.api.strict import StrictFields
 from control.models import Bucket
+from control.objects import trail
 from control.objects.port import endpoint_beside
 
 PRESIGNED_LIMIT_SECONDS: Final = 7 * 86400
@@ -71,8 +73,11 @@ def presigned_url(request: Request, bucket: Bucket) -> dict[str, Any]:
     asked.is_valid(raise_exception=True)
     given = asked.validated_data
     seconds = given["expires_seconds"]
-    objects = objects_of(request, bucket, given["identity"], seconds=seconds)
+    identity = identity_of(bucket, given["identity"]).value
+    objects = objects_of(request, bucket, identity, seconds=seconds)
     endpoint = endpoint_beside(request.get_host(), objects.access)
     url = objects.url(endpoint, given["method"], given["key"], expires_seconds=seconds)
+    what = {"identity": identity, "method": given["method"], "seconds": seconds}
+    trail.note(origin_of(request), "object.presign", bucket, given["key"], **what)
     expires = datetime.now(UTC) + timedelta(seconds=seconds)
     return PresignedSerializer({"url": url, "method": given["method"], "expires": expires}).data

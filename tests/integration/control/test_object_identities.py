@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 
 from control.deployment import RegionalSide
@@ -45,8 +47,8 @@ async def test_viewer_lists_what_the_app_may_list_and_reads_nothing(
     try:
         bucket = await create(directory, issued)
         found = {}
-        for role in Role:
-            person.role = role
+        for role in (Role.READ_ONLY_VIEWER, Role.SUPER_ADMIN):
+            person = await in_thread(partial(admin_users.update, person, role=role, origin=origin))
             (identity,) = await in_thread(lambda: identities_of(app.tenant_id))
             key = signing_key(identity, person, region=regional.region, key_ring=key_ring, seconds=60)
             session = await directory.session(key.access_key, key.token)
@@ -62,6 +64,31 @@ async def test_viewer_lists_what_the_app_may_list_and_reads_nothing(
         directory.close()
     assert found[Role.SUPER_ADMIN] == (Reason.GRANTED,) * 4
     assert found[Role.READ_ONLY_VIEWER] == (Reason.GRANTED, *(Reason.CAPPED,) * 3)
+
+
+@pytest.mark.parametrize("change", ["deleted", "disabled", "demoted"])
+async def test_a_link_ends_with_the_account_of_its_maker(
+    issued: IssuedCredential, key_ring: KeyRing, regional: RegionalSide, origin: Origin, change: str
+) -> None:
+    tenant, now = issued.credential.app.tenant, [0.0]
+    create_ann = partial(admin_users.create, "ann", password="correct-horse-battery", role=Role.TENANT_ADMIN)
+    ann = await in_thread(lambda: create_ann(tenant=tenant, origin=origin))
+    (identity,) = await in_thread(lambda: identities_of(tenant.pk))
+    key = signing_key(identity, ann, region=regional.region, key_ring=key_ring, seconds=3600)
+    changes = {
+        "deleted": lambda: (admin_users.delete(ann, origin=origin), create_ann(tenant=tenant, origin=origin)),
+        "disabled": lambda: admin_users.update(ann, is_active=False, origin=origin),
+        "demoted": lambda: admin_users.update(ann, role=Role.READ_ONLY_VIEWER, origin=origin),
+    }
+    directory = DjangoDirectory(key_ring=key_ring, regional=regional, clock=lambda: now[0])
+    try:
+        directory.hears_changes()
+        assert await directory.session(key.access_key, key.token) is not None
+        await in_thread(changes[change])
+        now[0] += 1.1
+        assert await directory.session(key.access_key, key.token) is None
+    finally:
+        directory.close()
 
 
 def test_only_who_has_a_usable_credential_is_offered(
