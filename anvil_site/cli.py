@@ -44,7 +44,6 @@ _WITHOUT_DATABASE = frozenset(
     (
         "anvil_serve",
         "backup_list",
-        "backup_verify",
         "cluster_status",
         "config",
         "healthcheck",
@@ -269,6 +268,8 @@ def needs_database(arguments: Sequence[str]) -> bool:
     if not arguments or "--help" in arguments or "-h" in arguments:
         return False
     name = arguments[0]
+    if name == "backup_verify":  # Only --repair, which may be abbreviated, reads from the cluster.
+        return any(len(word) > 2 and "--repair".startswith(word) for word in arguments)
     return name in DJANGO_ON_THE_DATABASE or (name in own_commands() and name not in _WITHOUT_DATABASE)
 
 

@@ -18,6 +18,8 @@ class BackupPlace:
     endpoint_region: str = ""
     access_key: str = ""
     secret_key: str = field(default="", repr=False)
+    session_token: str = field(default="", repr=False)
+    """Of a temporary credential. Schedules cannot use one."""
 
     @property
     def is_local(self) -> bool:

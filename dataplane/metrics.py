@@ -324,8 +324,8 @@ BACKUP_RUNS_DONE = BACKUP_RUNS.labels("done")
 BACKUP_RUNS_FAILED = BACKUP_RUNS.labels("failed")
 BACKUP_SCHEDULES = _gauge(
     "anvil_backup_schedules",
-    "Schedules of backups in the region: good, failed (at the last attempt), late (due for an hour, and no node makes "
-    "the backup).",
+    "Schedules of backups in the region: good, failed (at the last attempt), late (paused, or due for an hour while no "
+    "node makes the backup).",
     ("state",),
     mode="livemostrecent",
 )

@@ -6,7 +6,7 @@ import asyncio
 import os
 import socket
 from collections.abc import Awaitable, Callable
-from typing import Final
+from typing import Final, TypeVar
 
 from anvil_site.backup.target import BackupFailed
 from anvil_site.configuration.options import Options
@@ -15,19 +15,24 @@ from dataplane.jobs.leased import LeaseKeeper
 from dataplane.leases.state import HeldLease
 from dataplane.metadata.tasks.lease_rows import LeaseLockMode, LeaseRows
 
-Work = Callable[[LeaseRows, HeldLease], Awaitable[None]]
+Result = TypeVar("Result")
 
 _LEASE_SECONDS: Final = 30.0
 _PAUSE_SECONDS: Final = 1.0
 
 
-async def alone(options: Options, name: str, work: Work) -> None:
+async def alone(options: Options, name: str, work: Callable[[LeaseRows, HeldLease], Awaitable[Result]]) -> Result:
     """Raises `BackupFailed` where another one is at it, `LeaseLostError`, and what the work raises."""
     leases = LeaseRows(REGIONAL_ALIAS, LeaseLockMode(options.lease_lock_mode))
     keeper = LeaseKeeper(leases, f"{socket.gethostname()}/{os.getpid()}", ttl_seconds=_LEASE_SECONDS)
     deadline = asyncio.get_running_loop().time() + _LEASE_SECONDS + 2 * _PAUSE_SECONDS
+    results: list[Result] = []
+
+    async def run(lease: HeldLease) -> None:
+        results.append(await work(leases, lease))
+
     try:
-        while not await keeper.run(name, lambda lease: work(leases, lease)):
+        while not await keeper.run(name, run):
             if asyncio.get_running_loop().time() > deadline:
                 raise BackupFailed(
                     f"another {name} of the region is under way: `anvil admin leases list` says in which process"
@@ -35,3 +40,4 @@ async def alone(options: Options, name: str, work: Work) -> None:
             await asyncio.sleep(_PAUSE_SECONDS)
     finally:
         await leases.close()
+    return results[0]

@@ -8,8 +8,9 @@ Must not know: files, shards.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Final
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
 from uuid import UUID
 
 from psycopg import sql
@@ -22,13 +23,14 @@ from dataplane.contracts import BlobRecord
 from dataplane.metadata.database.tables import (
     BLOB,
     BUCKET_STATE,
+    JOURNAL,
     JOURNAL_SEQUENCE,
     OBJECT_VERSION,
     VERSION_PART,
     columns,
 )
-from dataplane.metadata.journal.restored_journal import COUNT_AGAIN
 from dataplane.metadata.models import BlobRow
+from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.rows import BLOB_FIELDS, read_blob
 
 _KEYS_AT_ONCE: Final = 32
@@ -41,11 +43,17 @@ _FORGET_PRESENT: Final = f"""
     WHERE EXISTS (SELECT FROM {OBJECT_VERSION} o WHERE o.bucket_id = %(bucket_id)s AND o.key = v.key)
     """
 
+# Another bucket has other replication rules, so nothing counts as copied to their destinations.
+_FORGET_REPLICATION: Final = f"""
+    UPDATE {VERSIONS} SET replication_state = NULL, replication = CASE
+        WHEN replication IN ('{ReplicationStatus.REPLICA}', '{ReplicationStatus.EXCLUDED}') THEN replication END
+    WHERE bucket_id <> %(bucket_id)s AND (replication IS NOT NULL OR replication_state IS NOT NULL)
+    """
+
 SORT_OUT: Final = (
     f"CREATE INDEX ON {VERSIONS} (key COLLATE \"C\", id)",
     _FORGET_PRESENT,
-    # Their keys are bound to the number of their bucket.
-    f"DELETE FROM {VERSIONS} v WHERE v.seal IS NOT NULL AND v.bucket_id <> %(bucket_id)s",
+    _FORGET_REPLICATION,
     f"CREATE UNIQUE INDEX ON {VERSIONS} (id)",
     f"DELETE FROM {PARTS} p WHERE NOT EXISTS (SELECT FROM {VERSIONS} v WHERE v.id = p.version_row_id)",
     f"CREATE INDEX ON {PARTS} (version_row_id)",
@@ -71,6 +79,58 @@ _HOLD_BUCKET: Final = f"SELECT FROM {BUCKET_STATE} WHERE bucket_id = %s AND NOT 
 
 _SHARE: Final = f"UPDATE {BLOB} SET refs = refs + %s WHERE id = %s AND refs > 0"
 """Where the content is there still."""
+
+
+@dataclass(slots=True)
+class Report:
+    """Counts what a restore does, and names each version that does not come back as it was."""
+
+    say: Callable[[str], None]
+    keys: int = 0
+    left_out: int = 0
+    changed: int = 0
+
+    def omit(self, what: str, reason: str) -> None:
+        self.left_out += 1
+        self.say(f"{what} is left out: {reason}.")
+
+    def made_private(self, key: str, version_id: str) -> None:
+        self.changed += 1
+        self.say(f"{_version(key, version_id)} loses its public grants: the bucket blocks public ACLs.")
+
+
+def _version(key: str, version_id: str) -> str:
+    return f"{key!r} (version {version_id})" if version_id else repr(key)
+
+
+def leave_out(connection: Connection, condition: str, values: Mapping[str, Any], reason: str, report: Report) -> None:
+    """Drop the versions that meet the SQL condition.
+
+    A current version takes the older ones of its key along, because one of them would otherwise be served in its place.
+    """
+    for selected in (f"key IN (SELECT key FROM {VERSIONS} WHERE is_current AND ({condition}))", condition):
+        query = f"DELETE FROM {VERSIONS} WHERE {selected} RETURNING key, version_id, coalesce({condition}, false)"
+        for key, version_id, is_affected in connection.cursor().stream(query, values):
+            report.omit(_version(key, version_id), reason if is_affected else "the current version is left out")
+    connection.commit()
+
+
+def leave_out_blob(connection: Connection, keys: Sequence[str], blob_id: UUID, reason: str, report: Report) -> None:
+    """Drop the versions of these keys that need the blob."""
+    in_parts = f"EXISTS (SELECT FROM {PARTS} p WHERE p.version_row_id = {VERSIONS}.id AND p.blob_id = %(blob_id)s)"
+    condition = f"key = ANY (%(keys)s) AND (blob_id = %(blob_id)s OR {in_parts})"
+    leave_out(connection, condition, {"keys": list(keys), "blob_id": blob_id}, reason, report)
+
+
+def totals(connection: Connection, keys: Sequence[str] | None = None) -> tuple[int, int, int]:
+    """Return the numbers of keys, versions and bytes that are to be restored: for these keys, or for all."""
+    query = f"SELECT count(*) FILTER (WHERE is_current), count(*), coalesce(sum(size), 0)::bigint FROM {VERSIONS}"
+    found = (
+        connection.execute(query) if keys is None else connection.execute(f"{query} WHERE key = ANY (%s)", [[*keys]])
+    )
+    [(key_count, versions, size)] = found.fetchall()
+    connection.rollback()
+    return key_count, versions, size
 
 
 def next_keys(connection: Connection, after: str) -> list[str]:
@@ -150,7 +210,7 @@ def _insert_blob(connection: Connection, blob: BlobRecord, times: int) -> int:
 
 
 def _insert_versions(connection: Connection, keys: Sequence[str], bucket_id: int) -> None:
-    """Newer versions of a key get greater numbers, as they had."""
+    """Newer versions of a key get greater numbers, as they had. The journal tells usage, indexes and watches."""
     own = ("id", "bucket_id", "change")
     kept = [name for name in columns_of(connection, OBJECT_VERSION) if name not in own]
     of_part = [name for name in columns_of(connection, VERSION_PART) if name != "version_row_id"]
@@ -158,15 +218,22 @@ def _insert_versions(connection: Connection, keys: Sequence[str], bucket_id: int
         sql.SQL(
             """
             WITH chosen AS MATERIALIZED (
-                SELECT id AS old_id, nextval(pg_get_serial_sequence({table_name}, 'id')) AS new_id
+                SELECT id AS old_id, nextval(pg_get_serial_sequence({table_name}, 'id')) AS new_id,
+                    nextval({journal_numbers}) AS change
                 FROM (SELECT id FROM {versions} WHERE key = ANY (%(keys)s) ORDER BY key, id) ordered
             )
             , parts AS (
                 INSERT INTO {part_table} (version_row_id, {of_part})
                 SELECT c.new_id, {selected_of_part} FROM chosen c JOIN {parts} p ON p.version_row_id = c.old_id
             )
+            , events AS (
+                INSERT INTO {journal} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag)
+                SELECT c.change, %(bucket_id)s, v.size, v.size, 1,
+                    CASE WHEN v.delete_marker THEN {marker} ELSE {put} END, v.key, v.version_id, v.etag
+                FROM chosen c JOIN {versions} v ON v.id = c.old_id
+            )
             INSERT INTO {table} (id, bucket_id, change, {kept})
-            SELECT c.new_id, %(bucket_id)s, nextval({journal}), {selected}
+            SELECT c.new_id, %(bucket_id)s, c.change, {selected}
             FROM chosen c JOIN {versions} v ON v.id = c.old_id
             """
         ).format(
@@ -178,7 +245,10 @@ def _insert_versions(connection: Connection, keys: Sequence[str], bucket_id: int
             parts=sql.Identifier(PARTS),
             table=sql.Identifier(OBJECT_VERSION),
             kept=_names(kept),
-            journal=sql.Literal(JOURNAL_SEQUENCE),
+            journal=sql.Identifier(JOURNAL),
+            journal_numbers=sql.Literal(JOURNAL_SEQUENCE),
+            marker=sql.Literal(JournalKind.DELETE_MARKER.value),
+            put=sql.Literal(JournalKind.PUT.value),
             selected=_names(kept, "v"),
         ),
         {"keys": list(keys), "bucket_id": bucket_id},
@@ -187,9 +257,3 @@ def _insert_versions(connection: Connection, keys: Sequence[str], bucket_id: int
 
 def _names(names: Sequence[str], of: str = "") -> sql.Composed:
     return sql.SQL(", ").join(sql.Identifier(of, name) if of else sql.Identifier(name) for name in names)
-
-
-def count_again(connection: Connection) -> None:
-    """What buckets hold is known from the journal, which tells nothing of this."""
-    connection.execute(COUNT_AGAIN)
-    connection.commit()

@@ -8,20 +8,19 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from collections.abc import Iterator
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
-from anvil_site.backup.target import BackupFailed, Target
+from anvil_site.backup.target import BackupFailed, DamagedFile, Target, read_file, write_file
 
 FORMAT: Final = 1
 BACKUPS: Final = "backups"
 BLOBS: Final = "blobs"
 _MANIFEST: Final = "manifest.json"
 _DIGEST: Final = "manifest.sha256"
+_DEPLOYMENT: Final = "deployment"
 _ID: Final = re.compile(r"[0-9]{8}T[0-9]{6}Z")
-_MANIFEST_BYTES: Final = 64 << 20
 
 File = dict[str, Any]
 """As `packed_files` describes one."""
@@ -68,31 +67,49 @@ def blob_file(blob_id: str) -> str:
     return f"{BLOBS}/{blob_id[:6]}/{blob_id}"
 
 
-def write_manifest(target: Target, manifest: Manifest) -> None:
-    text = json.dumps(asdict(manifest), indent=1).encode() + b"\n"
-    digest = f"{hashlib.sha256(text).hexdigest()}  {_MANIFEST}\n".encode()
-    for name, data in ((_DIGEST, digest), (_MANIFEST, text)):
-        writing = target.create(f"{folder_of(manifest.id)}/{name}")
-        try:
-            writing.write(data)
-            writing.commit()
-        finally:
-            writing.abandon()
+def is_backup_id(text: str) -> bool:
+    return _ID.fullmatch(text) is not None
+
+
+def write_manifest(target: Target, manifest: Manifest, deployment: str) -> None:
+    """Complete the backup. The deployment's id has a file of its own, because older versions reject unknown fields."""
+    files = {
+        _MANIFEST: json.dumps(asdict(manifest), indent=1).encode() + b"\n",
+        _DEPLOYMENT: f"{deployment}\n".encode(),
+    }
+    # Older versions read only the first line.
+    files[_DIGEST] = "".join(f"{hashlib.sha256(data).hexdigest()}  {name}\n" for name, data in files.items()).encode()
+    for name in (_DEPLOYMENT, _DIGEST, _MANIFEST):
+        write_file(target, f"{folder_of(manifest.id)}/{name}", files[name])
+
+
+def manifest_file(backup_id: str) -> str:
+    return f"{folder_of(backup_id)}/{_MANIFEST}"
+
+
+def completion_times(target: Target) -> dict[str, float]:
+    """Return when each complete backup got its manifest, by the clock of the place."""
+    found = ((entry.name.split("/")[1], entry) for entry in target.entries(BACKUPS))
+    return {name: entry.modified for name, entry in found if is_backup_id(name) and entry.name == manifest_file(name)}
 
 
 def complete_backups(target: Target) -> list[str]:
     """The ids, oldest first."""
-    found = (entry.name.split("/") for entry in target.entries(BACKUPS))
-    return sorted(name[1] for name in found if len(name) == 3 and name[2] == _MANIFEST and _ID.fullmatch(name[1]))
+    return sorted(completion_times(target))
+
+
+def read_deployment(target: Target, backup_id: str) -> str | None:
+    """Return the id of the deployment that made the backup, or None if that version recorded none."""
+    digests = _digests(target, backup_id)
+    if len(digests) < 2:
+        return None
+    return _read_checked(target, f"{folder_of(backup_id)}/{_DEPLOYMENT}", digests[1:2]).decode().strip()
 
 
 def read_manifest(target: Target, backup_id: str) -> Manifest:
-    """Raises `BackupFailed` where it has changed, or is of another format."""
-    name = f"{folder_of(backup_id)}/{_MANIFEST}"
-    text = _whole(target.read(name), name)
-    expected = _whole(target.read(f"{folder_of(backup_id)}/{_DIGEST}"), name).split()[:1]
-    if expected != [hashlib.sha256(text).hexdigest().encode()]:
-        raise BackupFailed(f"{name} has changed: its SHA-256 is not that of {_DIGEST}")
+    """Raise `DamagedFile` if it has changed, and `BackupFailed` if it has another format."""
+    name = manifest_file(backup_id)
+    text = _read_checked(target, name, _digests(target, backup_id)[:1])
     document = json.loads(text)
     if document.get("format") != FORMAT:
         raise BackupFailed(
@@ -115,10 +132,12 @@ def chosen(target: Target, asked: str | None) -> Manifest:
     return read_manifest(target, fitting[-1])
 
 
-def _whole(chunks: Iterator[bytes], name: str) -> bytes:
-    data = bytearray()
-    for chunk in chunks:
-        data += chunk
-        if len(data) > _MANIFEST_BYTES:
-            raise BackupFailed(f"{name} is too long to be a manifest")
-    return bytes(data)
+def _digests(target: Target, backup_id: str) -> list[bytes]:
+    return read_file(target, f"{folder_of(backup_id)}/{_DIGEST}").split()[::2]
+
+
+def _read_checked(target: Target, name: str, expected: list[bytes]) -> bytes:
+    data = read_file(target, name)
+    if expected != [hashlib.sha256(data).hexdigest().encode()]:
+        raise DamagedFile(f"{name} has changed: its SHA-256 is not that of {_DIGEST}")
+    return data

@@ -8,126 +8,170 @@ Must not know: the command line.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
+from uuid import UUID
 
+from django.db import transaction
+
+from anvil_site.backup import bucket_objects
 from anvil_site.backup.blob_files import read_blob
-from anvil_site.backup.bucket_objects import (
-    BLOBS,
-    PARTS,
-    SORT_OUT,
-    VERSIONS,
-    blobs_of,
-    commit,
-    count_again,
-    next_keys,
-)
-from anvil_site.backup.bucket_rows import BUCKET, DOCUMENT, TENANT, bring_back
+from anvil_site.backup.bucket_objects import BLOBS, PARTS, SORT_OUT, VERSIONS, Report
+from anvil_site.backup.bucket_rows import BUCKET, DOCUMENT, TENANT, BucketRequest, SavedBucket, destination
+from anvil_site.backup.bucket_rules import BucketRules
+from anvil_site.backup.deployment import Deployment
 from anvil_site.backup.instant import Connection, connected, take_time
-from anvil_site.backup.manifest import File, Manifest
-from anvil_site.backup.packed_files import lines, unpacked
+from anvil_site.backup.manifest import Manifest
 from anvil_site.backup.progress import Progress
-from anvil_site.backup.restore import all_stores, require_fit
-from anvil_site.backup.tables import load, unescaped
-from anvil_site.backup.target import BackupFailed, Target
+from anvil_site.backup.restore import all_stores, require_fit, require_intact
+from anvil_site.backup.saved_tables import SavedTables
+from anvil_site.backup.tables import load
+from anvil_site.backup.target import BackupFailed, DamagedFile, Target
 from anvil_site.configuration.options import Options
 from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import REGIONAL_ALIAS
+from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.engine import Engine
 from anvil_site.node.processes.running_node import RunningNode
+from control.directory import load_bucket
 from control.models import Bucket
-from dataplane.contracts import BlobRecord
+from control.services import audit
+from dataplane.contracts import BlobRecord, BucketRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
-from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, OBJECT_VERSION, VERSION_PART
+from dataplane.errors import StorageQuotaExceeded
+from dataplane.metadata.database.tables import (
+    BLOB,
+    BUCKET_STATE,
+    OBJECT_VERSION,
+    PERSONALDB_GROUP,
+    TEXT_INDEX,
+    VERSION_PART,
+)
+from dataplane.metadata.journal.usage_rows import UsageRows
+from dataplane.metadata.models import PersonalDbGroupRow, TextIndexRow
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.coded_content import write_content
 from dataplane.shards.placing import WriteSettings
+from dataplane.usage.quotas import QuotaKeeper
 
 _ATTEMPTS: Final = 5
+_NEEDED: Final = (
+    BUCKET,
+    DOCUMENT,
+    TENANT,
+    BUCKET_STATE,
+    OBJECT_VERSION,
+    VERSION_PART,
+    BLOB,
+    PERSONALDB_GROUP,
+    TEXT_INDEX,
+)
 
 
 class BucketRestore:
     def __init__(
-        self, options: Options, node: RunningNode, target: Target, manifest: Manifest, progress: Progress
+        self,
+        options: Options,
+        node: RunningNode,
+        target: Target,
+        manifest: Manifest,
+        progress: Progress,
+        *,
+        report: Report,
     ) -> None:
-        """Raises `BackupFailed` where this cluster cannot read the backup."""
-        require_fit(options, manifest)
         self._options = options
         self._node = node
         self._target = target
-        self._tables: Mapping[str, File] = {table["table"]: table for table in manifest.tables}
+        self._manifest = manifest
+        self._tables = SavedTables(target, manifest, Envelope(KeyRing(*options.secret_keys)))
         self._progress = progress
-        self._envelope = Envelope(KeyRing(*options.secret_keys))
+        self._report = report
         self._settings = WriteSettings(segment_bytes=options.segment_bytes, floor_profile=options.min_profile)
 
-    def rows(self, table: str, column: str, value: str) -> Iterator[dict[str, str | None]]:
-        """Of a small table, those with this value."""
-        names, place = self._tables[table]["columns"], self._tables[table]["columns"].index(column)
-        for line in self._lines(table):
-            values = [unescaped(field) for field in line.split(b"\t")]
-            if values[place] == value:
-                yield dict(zip(names, values, strict=True))
-
-    def bucket(self, name: str) -> tuple[int, int]:
-        """Its number in the backup and now; it is made where it is gone. Raises `BackupFailed`."""
-        found = next(self.rows(BUCKET, "name", name), None)
-        if found is None:
-            raise BackupFailed(f"the backup has no bucket {name!r}")
-        old_id = found["id"] or ""
-        present = Bucket.objects.filter(name=name).first()
-        if present is not None:
-            return int(old_id), present.pk
-        [tenant] = self.rows(TENANT, "id", found["tenant_id"] or "")
-        [state] = self.rows(BUCKET_STATE, "bucket_id", old_id)
-        documents = list(self.rows(DOCUMENT, "bucket_id", old_id))
-        urls, owner = urls_by_alias(self._options), tenant["name"] or ""
-        return int(old_id), bring_back(
-            urls, self._options.region, found, tenant=owner, state=state, documents=documents
-        )
-
-    async def run(self, old_id: int, bucket_id: int) -> int:
-        """The keys of the backup's bucket `old_id` that the bucket `bucket_id` lacks; how many there were. Raises
-        `BackupFailed`, `ShardFailure`, `DomainError`."""
+    async def run(self, request: BucketRequest) -> None:
+        """Restore the keys that the destination lacks. Raise `BackupFailed`, `ShardFailure`, `DomainError`."""
         with connected(urls_by_alias(self._options)[REGIONAL_ALIAS]) as connection:
-            await asyncio.to_thread(self._load, connection, old_id, bucket_id)
-            count, key = 0, ""
+            await asyncio.to_thread(_require_session, connection)
+            saved, bucket, rules = await in_thread(self._prepare, request)
+            await asyncio.to_thread(self._load, connection, saved.id, bucket.id)
+            await asyncio.to_thread(rules.apply_to_all, connection, self._report)
             async with all_stores(self._options, self._node) as engine:
-                while keys := await asyncio.to_thread(next_keys, connection, key):
-                    await self._put(connection, keys, bucket_id, engine)
-                    count, key = count + len(keys), keys[-1]
-            await asyncio.to_thread(count_again, connection)
-        return count
+                quotas = QuotaKeeper(UsageRows(engine.metadata.pool), lambda tenant: in_thread(_bucket_ids, tenant))
+                _, versions, size = await asyncio.to_thread(bucket_objects.totals, connection)
+                try:
+                    async with quotas.room(bucket, objects=versions, size=size) as room:
+                        room.give_back()
+                    await in_thread(self._record, request, bucket, versions)
+                    await self._restore_keys(connection, bucket, rules, engine, quotas)
+                except StorageQuotaExceeded as error:
+                    raise BackupFailed(f"{error} Raise the quota and run the command again.") from error
+        await in_thread(self._report_other_rows, saved, bucket)
 
-    def _lines(self, table: str) -> Iterator[bytes]:
-        return lines(unpacked(self._target, self._tables[table], self._envelope))
+    def _prepare(self, request: BucketRequest) -> tuple[SavedBucket, BucketRecord, BucketRules]:
+        require_fit(self._options, self._manifest)
+        needed = [table for table in self._manifest.tables if table["table"] in _NEEDED]
+        require_intact(self._target, self._manifest, needed)
+        is_from_here = Deployment.of(self._options).is_maker_of(self._target, self._manifest.id)
+        saved = SavedBucket.read(self._tables, request.bucket, self._manifest.region, is_from_here=is_from_here)
+        bucket = destination(self._options, saved, request, self._report.say)
+        record = load_bucket(bucket.name)
+        if record is None or record.id != bucket.pk:
+            raise BackupFailed("the bucket was deleted while it was restored")
+        return saved, record, BucketRules(saved, bucket, ignore_new_defaults=request.ignore_new_defaults)
 
     def _load(self, connection: Connection, old_id: int, bucket_id: int) -> None:
-        if connection.execute("SELECT pg_backend_pid()").fetchone() != (connection.info.backend_pid,):
-            raise BackupFailed(
-                "temporary tables need a session, and REGIONAL_DATABASE_URL leads to a connection pooler: name "
-                "PostgreSQL itself in it for this command"
-            )
         take_time(connection)
-        place, wanted = self._tables[OBJECT_VERSION]["columns"].index("bucket_id"), b"%d" % old_id
-        versions = (line for line in self._lines(OBJECT_VERSION) if line.split(b"\t", place + 1)[place] == wanted)
         for name, table, text in (
-            (VERSIONS, OBJECT_VERSION, versions),
-            (PARTS, VERSION_PART, self._lines(VERSION_PART)),
-            (BLOBS, BLOB, self._lines(BLOB)),
+            (VERSIONS, OBJECT_VERSION, self._tables.lines(OBJECT_VERSION, bucket_id=str(old_id))),
+            (PARTS, VERSION_PART, self._tables.lines(VERSION_PART)),
+            (BLOBS, BLOB, self._tables.lines(BLOB)),
         ):
             connection.execute(f"CREATE TEMPORARY TABLE {name} (LIKE {table} INCLUDING DEFAULTS)")
-            load(connection, name, self._tables[table]["columns"], (line + b"\n" for line in text))
+            load(connection, name, self._tables.columns(table), (line + b"\n" for line in text))
         for change in SORT_OUT:
             connection.execute(change, {"bucket_id": bucket_id})
         connection.commit()
 
+    def _record(self, request: BucketRequest, bucket: BucketRecord, versions: int) -> None:
+        """Write the audit entry before the first object, so that an interrupted restore has one too."""
+        details = {
+            "backup": self._manifest.id,
+            "place": str(self._target),
+            "bucket": request.bucket,
+            "versions": versions,
+            "allow_recreated_tenant": request.allow_recreated_tenant,
+            "ignore_new_defaults": request.ignore_new_defaults,
+        }
+        with transaction.atomic():
+            audit.record(request.origin, "backup.restore_bucket", bucket.name, tenant=bucket.tenant_name, after=details)
+
+    async def _restore_keys(
+        self, connection: Connection, bucket: BucketRecord, rules: BucketRules, engine: Engine, quotas: QuotaKeeper
+    ) -> None:
+        after = ""
+        while keys := await asyncio.to_thread(bucket_objects.next_keys, connection, after):
+            await asyncio.to_thread(rules.apply_to_keys, connection, keys, self._report)
+            _, versions, size = await asyncio.to_thread(bucket_objects.totals, connection, keys)
+            async with quotas.room(bucket, objects=versions, size=size):
+                await self._put(connection, keys, bucket.id, engine)
+            self._report.keys += (await asyncio.to_thread(bucket_objects.totals, connection, keys))[0]
+            after = keys[-1]
+
     async def _put(self, connection: Connection, keys: Sequence[str], bucket_id: int, engine: Engine) -> None:
+        written: dict[UUID, BlobRecord] = {}
         for _ in range(_ATTEMPTS):
-            needed, missing = await asyncio.to_thread(blobs_of, connection, keys)
-            written = [await self._write(blob, engine) for blob in missing]
-            if await asyncio.to_thread(commit, connection, keys, bucket_id, needed, written):
+            _, missing = await asyncio.to_thread(bucket_objects.blobs_of, connection, keys)
+            for blob in (blob for blob in missing if blob.id not in written):
+                try:
+                    written[blob.id] = await self._write(blob, engine)
+                except DamagedFile as damage:
+                    arguments = (connection, keys, blob.id, str(damage), self._report)
+                    await asyncio.to_thread(bucket_objects.leave_out_blob, *arguments)
+            needed, missing = await asyncio.to_thread(bucket_objects.blobs_of, connection, keys)
+            new = [written[blob.id] for blob in missing if blob.id in written]
+            if await asyncio.to_thread(bucket_objects.commit, connection, keys, bucket_id, needed, new):
                 return
         raise BackupFailed(f"the content of {keys[0]!r} is deleted again and again while it is restored")
 
@@ -138,3 +182,27 @@ class BucketRestore:
         self._progress.blobs += 1
         self._progress.bytes += blob.size
         return written
+
+    def _report_other_rows(self, saved: SavedBucket, bucket: BucketRecord) -> None:
+        """Name what the bucket had besides objects and does not have now."""
+        groups = PersonalDbGroupRow.objects.filter(bucket_id=bucket.id)
+        for group in self._tables.rows(PERSONALDB_GROUP, bucket_id=str(saved.id)):
+            if not groups.filter(name=group["name"]).exists():
+                self._report.omit(f"The PersonalDB group {group['name']!r}", "only a full restore brings groups back")
+        had_index = bool(list(self._tables.lines(TEXT_INDEX, bucket_id=str(saved.id))))
+        if had_index and not TextIndexRow.objects.filter(bucket_id=bucket.id).exists():
+            self._report.say("The bucket had a text index. Create it again with `anvil index create`.")
+
+
+def _bucket_ids(tenant_id: int) -> list[int]:
+    return list(Bucket.objects.filter(tenant_id=tenant_id).values_list("pk", flat=True))
+
+
+def _require_session(connection: Connection) -> None:
+    if connection.execute("SELECT pg_backend_pid()").fetchone() != (connection.info.backend_pid,):
+        raise BackupFailed(
+            "temporary tables need a session, and REGIONAL_DATABASE_URL leads to a connection pooler: name "
+            "PostgreSQL itself in it for this command"
+        )
+    connection.execute("SET statement_timeout = 0")  # Several statements read all versions of the bucket.
+    connection.commit()

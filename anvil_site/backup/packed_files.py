@@ -11,7 +11,7 @@ import zlib
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
-from anvil_site.backup.target import BackupFailed, FileSink, FileSource
+from anvil_site.backup.target import BackupFailed, DamagedFile, FileSink, FileSource
 from dataplane.contracts import Encryption
 from dataplane.crypto.envelope import TAG_BYTES, Envelope
 from dataplane.crypto.keys import BrokenSeal
@@ -72,16 +72,16 @@ class PackedFile:
 
 
 def verified(target: FileSource, described: dict[str, Any]) -> Iterator[bytes]:
-    """The file's bytes. Raises `BackupFailed` at its end where one of them has changed."""
+    """The file's bytes. Raises `DamagedFile` at its end where one of them has changed."""
     digest, size = hashlib.sha256(), 0
     for chunk in target.read(described["file"]):
         digest.update(chunk)
         size += len(chunk)
         yield chunk
     if size != described["bytes"]:
-        raise BackupFailed(f"{described['file']} has {size} bytes, and had {described['bytes']}")
+        raise DamagedFile(f"{described['file']} has {size} bytes, and had {described['bytes']}")
     if digest.hexdigest() != described["sha256"]:
-        raise BackupFailed(f"{described['file']} has changed: its SHA-256 is not that of the manifest")
+        raise DamagedFile(f"{described['file']} has changed: its SHA-256 is not that of the manifest")
 
 
 def unpacked(target: FileSource, described: dict[str, Any], envelope: Envelope | None) -> Iterator[bytes]:
@@ -95,11 +95,11 @@ def unpacked(target: FileSource, described: dict[str, Any], envelope: Envelope |
                 yield data
                 data = decompressor.decompress(decompressor.unconsumed_tail, SEGMENT_BYTES)
     except (zlib.error, BrokenSeal) as error:
-        raise BackupFailed(f"{name} cannot be read: {error}") from error
+        raise DamagedFile(f"{name} cannot be read: {error}") from error
     except EncryptionKeyMissing as error:
         raise BackupFailed(f"{name}: {error}") from error
     if not decompressor.eof:
-        raise BackupFailed(f"{name} ends too early")
+        raise DamagedFile(f"{name} ends too early")
 
 
 def lines(pieces: Iterable[bytes]) -> Iterator[bytes]:

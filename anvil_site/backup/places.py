@@ -42,12 +42,13 @@ def parse_place(text: str, environment: Mapping[str, str]) -> BackupPlace:
         endpoint.region,
         credential.access_key,
         credential.secret_key,
+        credential.session_token,
     )
 
 
 def target_at(place: BackupPlace) -> Target:
     if place.is_local:
         return FolderTarget(Path(place.text))
-    credential = Credential(place.access_key, place.secret_key) if place.access_key else None
+    credential = Credential(place.access_key, place.secret_key, place.session_token) if place.access_key else None
     store = Store(Connection(Endpoint(place.endpoint_url, place.endpoint_region, credential)))
     return S3Target(store, Place(place.bucket, place.folder), f"{place.text.rstrip('/')}/")

@@ -8,23 +8,27 @@ Must not know: the command line.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import Any, Final
 from uuid import UUID
 
+from django.db import transaction
+
 from anvil_site.backup.alone import alone
 from anvil_site.backup.blob_files import read_blob
+from anvil_site.backup.data_migrations import replay_data_migrations
 from anvil_site.backup.instant import connected, take_time
-from anvil_site.backup.manifest import File, Manifest
+from anvil_site.backup.manifest import File, Manifest, complete_backups
 from anvil_site.backup.packed_files import lines, unpacked
 from anvil_site.backup.progress import Progress
 from anvil_site.backup.server_keys import require_keys
-from anvil_site.backup.tables import DATABASES, go_on_after, load
-from anvil_site.backup.taking_over import load_global, load_regional
+from anvil_site.backup.tables import DATABASES, RESTORE_LEASE, go_on_after, load
+from anvil_site.backup.taking_over import load_global, load_regional_with_tasks_held, release_tasks
 from anvil_site.backup.target import BackupFailed, DamagedFile, Target
+from anvil_site.backup.verify import find_damage
 from anvil_site.configuration.options import Options
 from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
@@ -35,20 +39,22 @@ from anvil_site.node.cluster.membership_feed import feed_path, look
 from anvil_site.node.engine import Engine, open_engine
 from anvil_site.node.processes.running_node import RunningNode
 from control.deployment import installed
-from control.models import Bucket
+from control.models import BackupSchedule, Bucket
+from control.services import audit
 from control.services.buckets import bucket_phases
+from control.services.origin import Origin
 from dataplane.contracts import BlobRecord, Encryption, Profile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import parse_profile
 from dataplane.leases.state import HeldLease
-from dataplane.metadata.database.tables import BLOB
+from dataplane.metadata.database.tables import BLOB, VECTOR_ITEM
 from dataplane.metadata.tasks.lease_rows import LeaseRows
+from dataplane.metadata.vectors.item_rows import VectorsUnavailable
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.coded_content import write_content
 from dataplane.shards.placing import WriteSettings
 
-LEASE_NAME: Final = "restore"
 _POOL_SIZE: Final = 2
 _LOOK_SECONDS: Final = 10.0
 _PAGE: Final = 64
@@ -60,39 +66,83 @@ _HOLDS: Final = {
     GLOBAL_ALIAS: "SELECT EXISTS (SELECT FROM control_bucket)",
     REGIONAL_ALIAS: "SELECT EXISTS (SELECT FROM object_version) OR EXISTS (SELECT FROM blob WHERE refs > 0)",
 }
-_LOADS: Final = {REGIONAL_ALIAS: load_regional, GLOBAL_ALIAS: load_global}
+_LOADS: Final = {REGIONAL_ALIAS: load_regional_with_tasks_held, GLOBAL_ALIAS: load_global}
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    origin: Origin
+    region_only: bool = False
+    """The global database is intact and keeps its rows."""
+    without_pgvector: bool = False
+
+
+@dataclass(slots=True)
+class Losses:
+    """The content that was left out."""
+
+    damaged: list[str] = field(default_factory=list)
+    """A sentence for each file that is missing or has changed."""
+    unreadable: list[str] = field(default_factory=list)
+    """Blobs that the cluster had already lost when the backup was made."""
 
 
 async def restore(
-    options: Options,
-    node: RunningNode,
-    target: Target,
-    manifest: Manifest,
-    progress: Progress,
-    *,
-    region_only: bool = False,
-) -> list[str]:
-    """What is missing or has changed of the content; the rest is restored. `region_only`: the global database is there
-    and stays as it is.
+    options: Options, node: RunningNode, target: Target, manifest: Manifest, progress: Progress, *, request: Request
+) -> Losses:
+    """Restore everything whose content is intact.
 
-    Raises `BackupFailed`, before anything is written where this is the wrong cluster, key or version; and
-    `LeaseLostError`, `DomainError`, `ShardFailure`.
+    Raise `BackupFailed` before anything is written if the cluster, key or version is the wrong one or a table file is
+    damaged. Also raise `LeaseLostError`, `DomainError` and `ShardFailure`.
     """
     require_fit(options, manifest)
-    aliases = (REGIONAL_ALIAS,) if region_only else (REGIONAL_ALIAS, GLOBAL_ALIAS)
-    damaged: list[str] = []
+    aliases = (REGIONAL_ALIAS,) if request.region_only else (REGIONAL_ALIAS, GLOBAL_ALIAS)
+    urls = urls_by_alias(options)
 
-    async def work(leases: LeaseRows, lease: HeldLease) -> None:
-        begun = await leases.read_cursor(LEASE_NAME) or {}
+    async def work(leases: LeaseRows, lease: HeldLease) -> Losses:
+        begun = await leases.read_cursor(RESTORE_LEASE) or {}
         if begun.get("backup") != manifest.id or begun.get("done"):
-            await asyncio.to_thread(_require_empty, urls_by_alias(options), aliases, begun)
+            await asyncio.to_thread(_require_empty, urls, aliases, begun)
+        if not request.without_pgvector and await asyncio.to_thread(lacks_pgvector, urls[REGIONAL_ALIAS], manifest):
+            raise BackupFailed(
+                f"The backup contains vectors. {VectorsUnavailable()} To restore first and install it later, add "
+                "--without-pgvector: vector queries fail until then."
+            )
+        needed = [table for table in manifest.tables if DATABASES[table["database"]] in aliases]
+        await asyncio.to_thread(require_intact, target, manifest, needed)
         held = (lease.name, lease.holder, lease.token)
         await leases.save_cursor(*held, {"backup": manifest.id})
-        damaged.extend(await _Restore(options, node, target, manifest, progress).run(aliases))
+        losses = await _Restore(options, node, target, manifest, progress).run(aliases)
+        await in_thread(_conclude, target, manifest, request)
         await leases.save_cursor(*held, {"backup": manifest.id, "done": True})
+        return losses
 
-    await alone(options, LEASE_NAME, work)
-    return damaged
+    return await alone(options, RESTORE_LEASE, work)
+
+
+def _conclude(target: Target, manifest: Manifest, request: Request) -> None:
+    with transaction.atomic():
+        if request.region_only:  # The schedules have survived, but their places belong to the lost regional database.
+            BackupSchedule.objects.filter(region__name=manifest.region).update(paused=True, last_error="")
+        details = {"place": str(target), "region": manifest.region, "region_only": request.region_only}
+        audit.record(request.origin, "backup.restore", manifest.id, after=details)
+
+
+def require_intact(target: Target, manifest: Manifest, tables: Iterable[File]) -> None:
+    """Raise `BackupFailed` if one of the table files is damaged."""
+    for table in tables:
+        if damage := find_damage(target, table):
+            older = [backup_id for backup_id in complete_backups(target) if backup_id < manifest.id]
+            advice = f"Name an older backup after the place; the next one is {older[-1]}." if older else ""
+            raise BackupFailed(f"{damage}. Nothing was written. {advice or 'The place has no older backup.'}")
+
+
+def lacks_pgvector(regional_url: str, manifest: Manifest) -> bool:
+    """Return whether the manifest has vectors that this database could store but not search."""
+    if not any(table["rows"] for table in manifest.tables if table["table"] == VECTOR_ITEM):
+        return False
+    with connected(regional_url) as regional:
+        return regional.execute("SELECT to_regtype('vector') IS NULL").fetchone() == (True,)
 
 
 @asynccontextmanager
@@ -142,7 +192,11 @@ def _require_empty(urls: Mapping[str, str], aliases: Sequence[str], begun: Mappi
     for alias in aliases:
         with connected(urls[alias]) as connection:
             if connection.execute(_HOLDS[alias]).fetchone() == (True,):
-                other = f", begun by the restore of {begun['backup']}" if begun and not begun.get("done") else ""
+                other = (
+                    f" of the unfinished restore of {begun['backup']}, which can be repeated"
+                    if begun and not begun.get("done")
+                    else ""
+                )
                 raise BackupFailed(
                     f"this cluster holds buckets or objects{other}: a backup is restored into one that is empty. Start "
                     "a node with a new STORAGE_PATH or new databases"
@@ -166,14 +220,14 @@ class _Restore:
         self._target = target
         self._manifest = manifest
         self._progress = progress
-        self._damaged: list[str] = []
+        self._losses = Losses()
+        self._unreadable = set(manifest.unreadable)
         self._envelope = Envelope(KeyRing(*options.secret_keys))
         self._urls = urls_by_alias(options)
         self._settings = WriteSettings(segment_bytes=options.segment_bytes, floor_profile=options.min_profile)
 
-    async def run(self, aliases: Sequence[str]) -> list[str]:
-        """What is missing or has changed of the content; the rest is restored. `aliases`: of the databases, in the
-        order in which they are replaced."""
+    async def run(self, aliases: Sequence[str]) -> Losses:
+        """Restore the content, and then the databases in the order of their `aliases`."""
         [blobs] = [table for table in self._manifest.tables if table["table"] == BLOB]
         async with all_stores(self._options, self._node) as engine:
             rows = self._rows(blobs)
@@ -183,15 +237,23 @@ class _Restore:
             await asyncio.to_thread(self._load, alias, _LOADS[alias])
         if GLOBAL_ALIAS not in aliases:
             await in_thread(make_missing_bucket_states, self._options.region)
-        return self._damaged
+        await in_thread(replay_data_migrations, self._manifest, aliases)
+        await asyncio.to_thread(self._release_tasks)
+        return self._losses
+
+    def _release_tasks(self) -> None:
+        with connected(self._urls[REGIONAL_ALIAS]) as connection:
+            take_time(connection)
+            release_tasks(connection)
+            connection.commit()
 
     def _load(self, alias: str, load_rows: Any) -> None:
         [database] = [name for name, known in DATABASES.items() if known == alias]
         tables = [table for table in self._manifest.tables if table["database"] == database and table["table"] != BLOB]
         with connected(self._urls[alias]) as connection:
             take_time(connection)
-            load_rows(connection, self._options.region, self._texts(tables))
             go_on_after(connection, self._manifest.sequences[database])
+            load_rows(connection, self._options.region, self._texts(tables))
             connection.commit()
 
     def _texts(self, tables: Sequence[File]) -> Iterator[tuple[str, Sequence[str], Iterator[bytes]]]:
@@ -201,7 +263,6 @@ class _Restore:
 
     def _rows(self, blobs: File) -> Iterator[_Row]:
         place = {name: index for index, name in enumerate(blobs["columns"])}
-        unreadable = set(self._manifest.unreadable)
         for line in lines(unpacked(self._target, blobs, self._envelope)):
             values = line.split(b"\t")
             blob_id = values[place["id"]].decode()
@@ -215,8 +276,7 @@ class _Restore:
                 None if key_id == _NULL else Encryption(key_id.decode(), b""),
                 wanted_profile=None if wanted == _NULL else parse_profile(wanted.decode()),
             )
-            if blob_id not in unreadable:
-                yield _Row(values, blob)
+            yield _Row(values, blob)
 
     async def _put(self, page: Sequence[_Row], columns: Sequence[str], engine: Engine) -> None:
         """Shards first: a row that is there says that they are."""
@@ -232,8 +292,12 @@ class _Restore:
                 try:
                     placed.append((row, await write_content(engine.transport, blob, segments, self._settings)))
                 except DamagedFile as damage:
-                    self._damaged.append(str(damage))
-                    if len(self._damaged) > _MOST_DAMAGED:
+                    # A blob that was unreadable is tried all the same, because a later backup may have copied it.
+                    if str(blob.id) in self._unreadable:
+                        self._losses.unreadable.append(str(blob.id))
+                    else:
+                        self._losses.damaged.append(str(damage))
+                    if len(self._losses.damaged) > _MOST_DAMAGED:
                         raise
                     continue
                 self._progress.blobs += 1

@@ -1,50 +1,75 @@
-"""Removes old backups, and the content that only they had.
-
-Must not know: the command line, databases.
-"""
+"""Removes old backups, and the content that only they needed. Files that no backup could have written stay."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
 from heapq import merge
 
-from anvil_site.backup.manifest import BACKUPS, BLOBS, blob_file, complete_backups, folder_of, read_manifest
-from anvil_site.backup.packed_files import lines, unpacked
-from anvil_site.backup.target import Target
+from anvil_site.backup.manifest import (
+    BACKUPS,
+    BLOBS,
+    File,
+    complete_backups,
+    is_backup_id,
+    manifest_file,
+    read_manifest,
+)
+from anvil_site.backup.stored_blobs import blob_id_of, listed_blobs
+from anvil_site.backup.target import BackupFailed, DamagedFile, Target
+from anvil_site.backup.verify import find_damage
 
 
-def keep_newest(target: Target, count: int) -> list[str]:
-    """The ids of those that were removed. Only while nobody makes a backup there."""
-    found = complete_backups(target)
-    old = found[: max(0, len(found) - count)]
+@dataclass(frozen=True, slots=True)
+class Pruned:
+    removed: list[str]
+    problem: str | None = None
+    """Why no content was removed."""
+
+
+def keep_newest(target: Target, own: Sequence[str], count: int) -> Pruned:
+    """Remove all but the last `count` of the `own` backups. The newest one that lacks no blob always stays.
+
+    The caller must own the place, and no backup may be running there.
+    """
+    complete = next((backup_id for backup_id in reversed(own) if _lacks_nothing(target, backup_id)), None)
+    old = [backup_id for backup_id in own[: max(0, len(own) - count)] if backup_id != complete]
     for backup_id in old:
-        _remove(target, backup_id)
-    kept = {folder_of(backup_id) for backup_id in found[len(old) :]}
-    for entry in list(target.entries(BACKUPS)):  # of backups that were killed, and of removals that were
-        if entry.name.rpartition("/")[0].removesuffix("/global").removesuffix("/regional") not in kept:
+        target.remove(manifest_file(backup_id))  # Without its manifest, nobody reads a half-removed backup.
+    kept = complete_backups(target)
+    for entry in list(target.entries(BACKUPS)):  # This includes what killed backups left behind.
+        _, backup_id, *rest = entry.name.split("/")
+        if rest and is_backup_id(backup_id) and backup_id not in kept:
             target.remove(entry.name)
-    needed = _needed(target, found[len(old) :])
+    try:
+        lists = [_intact_list(target, backup_id) for backup_id in kept]
+    except BackupFailed as error:
+        return Pruned(old, f"No content was removed, because it is unknown what a kept backup needs: {error}")
+    _remove_content(target, merge(*(listed_blobs(target, listed) for listed in lists)))
+    return Pruned(old)
+
+
+def _lacks_nothing(target: Target, backup_id: str) -> bool:
+    with suppress(DamagedFile):
+        return not read_manifest(target, backup_id).unreadable
+    return False
+
+
+def _intact_list(target: Target, backup_id: str) -> File:
+    """Check the list before it is used: damage would otherwise show only at its end, after the removals."""
+    listed = read_manifest(target, backup_id).blobs
+    if damage := find_damage(target, listed):
+        raise DamagedFile(damage)
+    return listed
+
+
+def _remove_content(target: Target, needed: Iterator[tuple[str, int]]) -> None:
     wanted = next(needed, None)
     for entry in target.entries(BLOBS):
-        while wanted is not None and wanted < entry.name:
+        if (blob_id := blob_id_of(entry.name)) is None:
+            continue
+        while wanted is not None and wanted[0] < blob_id:
             wanted = next(needed, None)
-        if entry.name != wanted:
+        if wanted is None or wanted[0] != blob_id:
             target.remove(entry.name)
-    return old
-
-
-def _remove(target: Target, backup_id: str) -> None:
-    """The manifest first: without it there is no backup that could be read in part."""
-    target.remove(f"{folder_of(backup_id)}/manifest.json")
-    for entry in list(target.entries(folder_of(backup_id))):
-        target.remove(entry.name)
-
-
-def _needed(target: Target, backup_ids: list[str]) -> Iterator[str]:
-    """The names of the blobs' files, in their order; some come several times."""
-    lists = (unpacked(target, read_manifest(target, backup_id).blobs, None) for backup_id in backup_ids)
-    return merge(*(_names(lines(text)) for text in lists))
-
-
-def _names(listed: Iterator[bytes]) -> Iterator[str]:
-    return (blob_file(line.split(b"\t")[0].decode()) for line in listed)

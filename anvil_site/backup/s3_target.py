@@ -5,6 +5,8 @@ Must not know: what the files mean.
 
 from __future__ import annotations
 
+import base64
+import hashlib
 from collections.abc import Iterator
 from typing import Final
 
@@ -31,7 +33,7 @@ class S3Target:
         start = len(self._place.key)
         try:
             for one in self._store.objects(self._at(f"{folder}/")):
-                yield Entry(one.key[start:], one.size)
+                yield Entry(one.key[start:], one.size, one.modified)
         except CommandFailed as error:
             raise BackupFailed(f"{self} cannot be listed: {error}") from error
 
@@ -79,7 +81,8 @@ class _ObjectWriting:
     def commit(self) -> None:
         try:
             if self._upload is None:
-                self._store.put(self._place, bytes(self._waiting), len(self._waiting), {})
+                data = bytes(self._waiting)
+                self._store.put(self._place, data, len(data), _integrity_headers(data))
                 return
             self._send(bytes(self._waiting))
             self._store.complete_upload(self._upload, self._parts)
@@ -100,10 +103,15 @@ class _ObjectWriting:
             if self._upload is None:
                 self._upload = self._store.start_upload(self._place, {})
             number = len(self._parts) + 1
-            etag = self._store.put_part(self._upload, number, data, len(data), {})
+            etag = self._store.put_part(self._upload, number, data, len(data), _integrity_headers(data))
             self._parts.append(StoredPart(number, len(data), etag, ""))
         except CommandFailed as error:
             raise self._failed(error) from error
 
     def _failed(self, error: CommandFailed) -> BackupFailed:
         return BackupFailed(f"{self._shown} cannot be written: {error}")
+
+
+def _integrity_headers(data: bytes) -> dict[str, str]:
+    """Have the store check the body. AWS also requires this in a bucket with a default retention."""
+    return {"content-md5": base64.b64encode(hashlib.md5(data, usedforsecurity=False).digest()).decode()}

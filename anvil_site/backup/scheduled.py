@@ -50,14 +50,30 @@ class ScheduledBackups:
 
     async def _make(self, schedule: BackupSchedule) -> None:
         place = await in_thread(lambda: backup_schedules.place_of(schedule, installed().key_ring))
-        manifest, removed = await create(self._options, target_at(place), Progress(), keep=schedule.keep)
+        verify = await in_thread(backup_schedules.is_verification_due, schedule)
+        made = await create(self._options, target_at(place), Progress(), keep=schedule.keep, verify=verify)
+        manifest = made.manifest
+        if verify:
+            await in_thread(backup_schedules.verified, schedule)
+        facts = {"place": schedule.place, "backup": manifest.id}
+        if made.repaired:
+            logger.warning("Damaged files of the backup were copied again", extra={**facts, "files": made.repaired})
+        if made.foreign:
+            logger.warning("Backups of unknown origin are kept", extra={**facts, "foreign": made.foreign})
         if manifest.unreadable:
             raise BackupFailed(
                 f"{manifest.id} was made, but lacks {len(manifest.unreadable)} blobs that are unreadable"
             )
-        await in_thread(lambda: backup_schedules.done(schedule, manifest.id))
-        metrics.BACKUP_RUNS_DONE.inc()
-        logger.info("Backup made", extra={"place": schedule.place, "backup": manifest.id, "removed": removed})
+        problem = f"{manifest.id} was made. {made.problems[0]}" if made.problems else ""
+        await in_thread(backup_schedules.done, schedule, manifest.id, problem)
+        if problem:
+            metrics.BACKUP_RUNS_FAILED.inc()
+            logger.error(
+                "Backup made with problems", extra={**facts, "problems": len(made.problems), "reason": problem}
+            )
+        else:
+            metrics.BACKUP_RUNS_DONE.inc()
+            logger.info("Backup made", extra={**facts, "removed": made.removed, "verified": verify})
 
     async def _report(self) -> None:
         """Of the region, so that an alert does not depend on the node that failed."""

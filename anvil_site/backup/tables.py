@@ -35,11 +35,15 @@ from dataplane.metadata.tasks.kinds import TaskKind
 
 DATABASES: Final = {"global": GLOBAL_ALIAS, "regional": REGIONAL_ALIAS}
 """As a manifest names them."""
-OF_THE_CLUSTER: Final = ("control_backupschedule", "control_cell", "control_node", "control_store")
+SCHEDULE: Final = "control_backupschedule"
+OF_THE_CLUSTER: Final = ("control_cell", "control_node", "control_store")
 """Whoever restores a backup has others."""
+DEPLOYMENT_LEASE: Final = "deployment"
+"""Nobody acquires this lease. Its cursor identifies the regional database, and no backup contains it."""
+RESTORE_LEASE: Final = "restore"
 _LOG_LINE: Final = LogLineRow._meta.db_table
 _LEFT_OUT: Final = {
-    GLOBAL_ALIAS: {*OF_THE_CLUSTER, "control_lease", "control_task", "django_session"},
+    GLOBAL_ALIAS: {*OF_THE_CLUSTER, "control_cacheentry", "control_lease", "control_task", "django_session"},
     REGIONAL_ALIAS: {
         INDEX_DOCUMENT, INDEX_ENTRY, INDEX_RETRY, JOURNAL, JOURNAL_CURSOR, LEASE, _LOG_LINE, TRACE_WATCHER, TRACED,
     },
@@ -47,7 +51,8 @@ _LEFT_OUT: Final = {
 """What is only of that moment, or is made again from the rest."""
 _ROWS: Final = {
     BLOB: "WHERE refs > 0 ORDER BY id",
-    LEASE: f"WHERE name = '{KEY_USES}'",  # Only metadata snapshots include this table.
+    # Only metadata snapshots include this table.
+    LEASE: f"WHERE name IN ('{KEY_USES}', '{DEPLOYMENT_LEASE}', '{RESTORE_LEASE}')",
     TASK: f"WHERE kind NOT IN ('{TaskKind.DELETE_OBJECT}', '{TaskKind.REPAIR_BLOB}')",
 }
 _ESCAPED: Final = re.compile(rb"\\(.)", re.DOTALL)

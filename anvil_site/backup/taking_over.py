@@ -14,7 +14,7 @@ from typing import Any, Final
 from psycopg import sql
 
 from anvil_site.backup.instant import Connection
-from anvil_site.backup.tables import OF_THE_CLUSTER, load
+from anvil_site.backup.tables import OF_THE_CLUSTER, SCHEDULE, load
 from dataplane.metadata.database.tables import JOURNAL, TASK, TEXT_INDEX, VECTOR_INDEX
 from dataplane.metadata.journal.restored_journal import COUNT_AGAIN
 
@@ -31,6 +31,15 @@ _CONTINUE: Final = (
     f"DELETE FROM {JOURNAL}",
     COUNT_AGAIN,
 )
+_PAUSE: Final = (
+    f"DELETE FROM {SCHEDULE} WHERE (region_id, place) IN (SELECT region_id, place FROM own_schedule)",
+    f"UPDATE own_schedule SET id = nextval(pg_get_serial_sequence('{SCHEDULE}', 'id'))",
+    f"INSERT INTO {SCHEDULE} SELECT * FROM own_schedule",
+    f"UPDATE {SCHEDULE} SET paused = true, last_error = ''",
+    "UPDATE control_remote SET paused = true",
+    "UPDATE control_webhook SET paused = true",
+)
+_HELD_DAYS: Final = 36_500
 
 
 def load_regional(connection: Connection, _region: str, texts: Texts) -> None:
@@ -39,15 +48,34 @@ def load_regional(connection: Connection, _region: str, texts: Texts) -> None:
         connection.execute(change)
 
 
+def load_regional_with_tasks_held(connection: Connection, region: str, texts: Texts) -> None:
+    """Load the rows while nodes run. A task would be dropped now, because its bucket or webhook is not there yet."""
+    load_regional(connection, region, texts)
+    connection.execute(f"UPDATE {TASK} SET due = due + interval '{_HELD_DAYS} days'")
+
+
+def release_tasks(connection: Connection) -> None:
+    held = f"due > now() + interval '{_HELD_DAYS // 2} days'"
+    connection.execute(f"UPDATE {TASK} SET due = due - interval '{_HELD_DAYS} days' WHERE {held}")
+
+
 def load_global(connection: Connection, region: str, texts: Texts) -> None:
-    """Nodes and drives keep their region, which has another number now."""
+    """Load the rows, with everything paused that would reach the original's receivers, replicas or backups.
+
+    Nodes, drives and the cluster's own schedules keep their region, which has another number now.
+    """
     of_region = f"SELECT id, next_store_number FROM {_REGION} WHERE name = %s"
     before: Any = connection.execute(of_region, [region]).fetchone()
+    connection.execute(f"CREATE TEMPORARY TABLE own_schedule (LIKE {SCHEDULE}) ON COMMIT DROP")
+    connection.execute(f"INSERT INTO own_schedule SELECT * FROM {SCHEDULE} WHERE region_id = %s", [before[0]])
+    connection.execute(f"DELETE FROM {SCHEDULE}")  # Backups of older versions lack this table.
     replace_rows(connection, texts)
     after: Any = connection.execute(of_region, [region]).fetchone()
     connection.execute(f"UPDATE {_REGION} SET next_store_number = %s WHERE id = %s", [before[1], after[0]])
-    for table in OF_THE_CLUSTER:
+    for table in (*OF_THE_CLUSTER, "own_schedule"):
         connection.execute(f"UPDATE {table} SET region_id = %s WHERE region_id = %s", [after[0], before[0]])
+    for change in _PAUSE:
+        connection.execute(change)
 
 
 def replace_rows(connection: Connection, texts: Texts) -> None:

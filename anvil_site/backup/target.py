@@ -1,6 +1,6 @@
 """Where backups lie, as the code that writes and reads them needs it; and a folder as such a place.
 
-Names are paths with `/`. A file is there when it is whole, and never changes afterwards.
+Names are paths with `/`. A file appears only when it is complete, and is only ever replaced as a whole.
 Must not know: what the files mean.
 """
 
@@ -18,6 +18,7 @@ from anvil_site.backup.ordered_names import in_order
 from dataplane.shards.durable_directory import make_durable_directory, sync_directory
 
 CHUNK_BYTES: Final = 1 << 20
+_SMALL_FILE_BYTES: Final = 64 << 20
 _UNFINISHED: Final = ".unfinished."
 _LEFT_BEHIND_SECONDS: Final = 24 * 3600
 
@@ -33,6 +34,8 @@ class DamagedFile(BackupFailed):
 class Entry(NamedTuple):
     name: str
     size: int
+    modified: float
+    """Unix seconds, by the clock of the place."""
 
 
 class Writing(Protocol):
@@ -73,6 +76,26 @@ class Target(FileSink, FileSource, Protocol):
         ...
 
 
+def write_file(target: FileSink, name: str, data: bytes) -> None:
+    """Write a small file, replacing any that has this name."""
+    writing = target.create(name)
+    try:
+        writing.write(data)
+        writing.commit()
+    finally:
+        writing.abandon()
+
+
+def read_file(target: FileSource, name: str) -> bytes:
+    """Return the content of a small file. Raise `DamagedFile` if it is missing or too long."""
+    data = bytearray()
+    for chunk in target.read(name):
+        data += chunk
+        if len(data) > _SMALL_FILE_BYTES:
+            raise DamagedFile(f"{name} is longer than {_SMALL_FILE_BYTES:,} bytes")
+    return bytes(data)
+
+
 class FolderTarget:
     def __init__(self, root: Path) -> None:
         self._root = root
@@ -94,7 +117,8 @@ class FolderTarget:
         except FileNotFoundError as error:
             raise DamagedFile(f"{self._root / name} is missing") from error
         except OSError as error:
-            raise BackupFailed(f"{self._root / name} cannot be read: {error}") from error
+            failure = DamagedFile if error.errno == errno.EIO else BackupFailed
+            raise failure(f"{self._root / name} cannot be read: {error}") from error
 
     def create(self, name: str) -> Writing:
         try:
@@ -157,6 +181,6 @@ def _below(folder: Path, prefix: str) -> Iterator[Entry]:
             except FileNotFoundError:  # a backup that runs has given it its name, or removed it
                 continue
             if not name.startswith(_UNFINISHED):
-                yield Entry(prefix + name, status.st_size)
+                yield Entry(prefix + name, status.st_size, status.st_mtime)
             elif time.time() - status.st_mtime > _LEFT_BEHIND_SECONDS:
                 (folder / name).unlink()

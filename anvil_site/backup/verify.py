@@ -1,40 +1,69 @@
-"""Reads every byte of a backup again. No key and no database is needed.
-
-Must not know: the command line.
-"""
+"""Reads the files of a backup again and reports what is missing or has changed. It needs no key and no database."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from anvil_site.backup.blob_files import verified_content
-from anvil_site.backup.manifest import Manifest
-from anvil_site.backup.packed_files import lines, unpacked, verified
+from anvil_site.backup.manifest import File, Manifest, read_deployment
+from anvil_site.backup.packed_files import verified
 from anvil_site.backup.progress import Progress
+from anvil_site.backup.stored_blobs import StoredBlob, mark_damaged, stored_blobs
 from anvil_site.backup.target import BackupFailed, Target
 
 
 def verify(target: Target, manifest: Manifest, progress: Progress) -> Iterator[str]:
-    """What is missing or has changed, by the names of the files."""
-    for table in manifest.tables:
-        try:
-            for chunk in verified(target, table):
-                progress.bytes += len(chunk)
-        except BackupFailed as error:
-            yield str(error)
-        progress.rows += table["rows"]
-    unreadable = set(manifest.unreadable)
+    """Yield a sentence for each problem, and mark damaged content files for repair."""
+    yield from verify_metadata(target, manifest, progress)
+    if find_damage(target, manifest.blobs) is None:
+        yield from verify_content(target, manifest, progress)
+
+
+def find_damage(target: Target, file: File) -> str | None:
+    """Return what is wrong with a table file or a list of blobs, or None if it is intact."""
     try:
-        for line in lines(unpacked(target, manifest.blobs, None)):
-            blob_id = line.decode().split("\t")[0]
-            if blob_id in unreadable:
-                yield f"blob {blob_id} was unreadable when the backup was made"
-                continue
-            try:
-                for chunk in verified_content(target, blob_id):
-                    progress.bytes += len(chunk)
-            except BackupFailed as error:
-                yield str(error)
-            progress.blobs += 1
+        for _ in verified(target, file):
+            pass
+    except BackupFailed as error:
+        return str(error)
+    return None
+
+
+def verify_metadata(target: Target, manifest: Manifest, progress: Progress) -> Iterator[str]:
+    """Check everything but the content. These files describe a past state, so they cannot be repaired."""
+    try:
+        read_deployment(target, manifest.id)
     except BackupFailed as error:
         yield str(error)
+    for file in (*manifest.tables, manifest.blobs):
+        if damage := find_damage(target, file):
+            yield damage
+        progress.bytes += file["bytes"]
+    progress.rows += sum(table["rows"] for table in manifest.tables)
+
+
+def verify_content(
+    target: Target, manifest: Manifest, progress: Progress, wanted: Callable[[StoredBlob], bool] = lambda _: True
+) -> Iterator[str]:
+    """Check the `wanted` blobs. The backup's list of blobs must be intact."""
+    unreadable = set(manifest.unreadable)
+    for blob in filter(wanted, stored_blobs(target, manifest.blobs)):
+        if blob.modified is None and blob.id in unreadable:
+            yield f"blob {blob.id} was unreadable when the backup was made"
+            continue
+        try:
+            for chunk in verified_content(target, blob.id):
+                progress.bytes += len(chunk)
+        except BackupFailed as error:
+            yield f"{error}{_mark(target, blob)}"
+        progress.blobs += 1
+
+
+def _mark(target: Target, blob: StoredBlob) -> str:
+    """Return an addition to the finding if the file needs a mark and cannot get one."""
+    try:
+        if blob.is_usable:
+            mark_damaged(target, blob.id)
+    except BackupFailed as error:
+        return f". The next backup will not copy it again, because {error}"
+    return ""

@@ -41,6 +41,14 @@ def add_backup(parser: ArgumentParser) -> None:
     )
 
 
+def add_adopt(parser: ArgumentParser) -> None:
+    parser.add_argument(
+        "--adopt",
+        action="store_true",
+        help="take over PLACE and its backups from the deployment that this one replaces",
+    )
+
+
 def target_of(text: str) -> Target:
     """Raises `CommandError`."""
     from anvil_site.backup.places import target_at

@@ -7,7 +7,10 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
+from datetime import timedelta
 from typing import Any, Final
+
+from django.db.models.functions import Now
 
 from anvil_site.backup.instant import one_instant
 from anvil_site.backup.tables import tables_of
@@ -18,14 +21,17 @@ from anvil_site.management.s3_requests import ask
 from anvil_site.management.watch_client import Told, WatchRefused, follow
 from anvil_site.s3client.failures import NotThere, Refused
 from anvil_site.s3client.store import Place, Store
-from anvil_site.smoke.outcomes import CheckFailed
+from anvil_site.smoke.outcomes import CheckFailed, NotConfigured
 from anvil_site.smoke.signed_requests import ask_vectors
 from anvil_site.smoke.trial import ORIGIN, Trial, new_app, store_of
 from control.models import BackupSchedule, Tenant
 from control.relations import governed_buckets, relationships
 from control.services.lookup import bucket_named
+from control.services.repair.backup_schedules import LATE_SECONDS
 from dataplane.authz.questions import Change, Update
 from dataplane.authz.relationship import parse_relationship
+from dataplane.metadata.models import VectorItemRow
+from dataplane.metadata.vectors.item_rows import VectorsUnavailable
 
 _SECONDS: Final = 10.0
 _PAUSE_SECONDS: Final = 0.2
@@ -59,7 +65,18 @@ def indexes(trial: Trial) -> str:
     index = {"vectorBucketName": trial.name, "indexName": "checks"}
     definition = {**index, "dataType": "float32", "dimension": 3, "distanceMetric": "cosine"}
     ask_vectors(trial.caller, "CreateIndex", definition)
-    return "a text index and a vector index created"
+    vector = {"float32": [1.0, 0.0, 0.0]}
+    try:
+        ask_vectors(trial.caller, "PutVectors", {**index, "vectors": [{"key": "one", "data": vector}]})
+        found = ask_vectors(trial.caller, "QueryVectors", {**index, "queryVector": vector, "topK": 1})["vectors"]
+    except CheckFailed as refusal:
+        if "pgvector" not in str(refusal):
+            raise
+        # Without pgvector nobody can put vectors, so any that exist were restored and cannot be searched.
+        raise (CheckFailed if VectorItemRow.objects.exists() else NotConfigured)(str(VectorsUnavailable())) from refusal
+    if [each["key"] for each in found] != ["one"]:
+        raise CheckFailed(f"a vector query found {found}, expected the key 'one'")
+    return "a text index and a vector index created, and a vector found"
 
 
 def relations(trial: Trial) -> str:
@@ -99,8 +116,16 @@ def backups(trial: Trial) -> str:
     schedules = BackupSchedule.objects.filter(region__name=trial.region)
     if failed := schedules.exclude(last_error="").first():
         raise CheckFailed(f"the scheduled backup to {failed.place} failed: {failed.last_error}")
-    newest = max((schedule.last_backup for schedule in schedules), default="")
-    return f"{can}; " + (f"the last scheduled one is {newest}" if newest else "none has been scheduled and made yet")
+    active = schedules.filter(paused=False)
+    if late := active.filter(due_at__lt=Now() - timedelta(seconds=LATE_SECONDS)).first():
+        raise CheckFailed(f"no node makes the scheduled backup to {late.place}: see `anvil backup schedule`")
+    if paused := schedules.filter(paused=True).first():
+        raise NotConfigured(f"the schedule for {paused.place} is paused: see `anvil backup schedule --help`")
+    if not active.exists():
+        raise NotConfigured("no backup is scheduled: see `anvil backup schedule --help`")
+    if not (newest := max(schedule.last_backup for schedule in active)):
+        raise NotConfigured("the first scheduled backup has not finished yet")
+    return f"{can}; the last scheduled one is {newest}"
 
 
 def observability(trial: Trial) -> str:

@@ -20,7 +20,7 @@ from anvil_site.s3client.store import DELETED_AT_ONCE, Place, Store
 from anvil_site.smoke.outcomes import CheckFailed
 from anvil_site.smoke.signed_requests import ask_vectors
 from control.deployment import installed
-from control.models import Tenant
+from control.models import AuditEntry, Tenant
 from control.services.accounts import apps, policies, tenants
 from control.services.origin import Origin
 from dataplane.crypto.request_signing import Credential
@@ -84,10 +84,16 @@ def remove_all(url: str, region: str, name: str) -> list[str]:
     """Removes the tenant `name`, if it is there, and those of runs that were killed; their names."""
     mine = Tenant.objects.filter(name=name)
     others = Tenant.objects.filter(name__startswith=PREFIX, created_at__lt=Now() - LEFT_BEHIND)
-    found = [*mine, *others.exclude(name=name)]
+    found = [*mine, *filter(_was_created_by_a_run, others.exclude(name=name))]
     for tenant in found:
         _remove(url, region, tenant)
     return [tenant.name for tenant in found]
+
+
+def _was_created_by_a_run(tenant: Tenant) -> bool:
+    """The name proves nothing: a customer's tenant may begin with the same prefix."""
+    creation = AuditEntry.objects.filter(action="tenant.create", tenant=tenant.name).order_by("-id").first()
+    return creation is not None and creation.actor == ORIGIN.actor
 
 
 def _remove(url: str, region: str, tenant: Tenant) -> None:
@@ -105,10 +111,19 @@ def _remove_buckets(store: Store) -> None:
     for bucket, _made in store.buckets():
         with suppress(Refused):  # there is none, or no bucket can have any
             store.connection.ask("DELETE", f"/{bucket}/{GROUP}", {"personaldb": ""})
-        keys = [entry.key for entry in store.objects(Place(bucket))]
-        for start in range(0, len(keys), DELETED_AT_ONCE):
-            store.delete_many(bucket, keys[start : start + DELETED_AT_ONCE])
-        store.remove_bucket(bucket)
+        try:
+            _remove_bucket(store, bucket)
+        except Refused as refusal:
+            if refusal.code != "BucketNotEmpty":
+                raise
+            _remove_bucket(store, bucket)  # The upload of an interrupted check has finished meanwhile.
+
+
+def _remove_bucket(store: Store, bucket: str) -> None:
+    keys = [entry.key for entry in store.objects(Place(bucket))]
+    for start in range(0, len(keys), DELETED_AT_ONCE):
+        store.delete_many(bucket, keys[start : start + DELETED_AT_ONCE])
+    store.remove_bucket(bucket)
 
 
 def _remove_vectors(caller: Endpoint) -> None:

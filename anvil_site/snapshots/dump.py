@@ -10,6 +10,7 @@ import threading
 from collections.abc import Awaitable, Callable
 from typing import Final
 
+from anvil_site.backup.deployment import regional_database_id
 from anvil_site.backup.instant import one_instant
 from anvil_site.backup.manifest import Manifest
 from anvil_site.backup.progress import Progress
@@ -49,6 +50,7 @@ async def dump(options: Options, layout: SnapshotLayout, store_piece: Callable[[
 
 
 def _read_databases(options: Options, name: str, cutter: _PieceCutter) -> Dump:
+    regional_database_id(options)  # It must exist by now, so that a recovered cluster still owns its backups.
     tables = snapshot_tables()
     with one_instant(urls_by_alias(options), tables[GLOBAL_ALIAS]) as instant:
         rows = instant.connections[GLOBAL_ALIAS].execute(_STORES, [options.region, StoreState.REMOVED.value])

@@ -7,6 +7,8 @@ from django.db.models.functions import Now
 
 from control.models.region import Region
 
+VERIFY_SECONDS = 7 * 24 * 3600
+
 
 class BackupSchedule(models.Model):
     region = models.ForeignKey(Region, on_delete=models.CASCADE, related_name="backup_schedules")
@@ -23,6 +25,11 @@ class BackupSchedule(models.Model):
     key_id = models.CharField(max_length=64, blank=True, editable=False)
     every_seconds = models.PositiveIntegerField()
     keep = models.PositiveIntegerField()
+    verify_every_seconds = models.PositiveIntegerField(default=VERIFY_SECONDS, db_default=VERIFY_SECONDS)
+    """How often a backup is read again completely; 0 for never."""
+    verified_at = models.DateTimeField(null=True)
+    paused = models.BooleanField(default=False, db_default=False)
+    """Set by a restore, because the place may still be the original's."""
     due_at = models.DateTimeField(db_default=Now())
     last_backup = models.CharField(max_length=32, blank=True)
     """The id of the newest one that was made."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import struct
 
-from anvil_site.backup import blob_files, manifest, packed_files
+from anvil_site.backup import blob_files, manifest, ownership, packed_files, stored_blobs
 from anvil_site.databases.mirrors.directory import MIRROR_DIRECTORY
 from anvil_site.node.state import record
 from anvil_site.snapshots import descriptor, layout
@@ -141,8 +141,14 @@ def _node_state() -> list[tuple[str, str]]:
 def _backup() -> list[tuple[str, str]]:
     one = f"{manifest.BACKUPS}/ID"
     return [
+        (
+            f"`{ownership.OWNER_FILE}`",
+            "the `deployment` and `region` that may write here, and the backups that it has `adopted`. Older versions "
+            "neither write nor read it",
+        ),
         (f"`{one}/manifest.json`", "written last: without it the backup is incomplete. `ID` is its time in UTC"),
-        (f"`{one}/manifest.sha256`", "`sha256sum -c` checks it"),
+        (f"`{one}/deployment`", "the id of the deployment that made it; backups of older versions have none"),
+        (f"`{one}/manifest.sha256`", "`sha256sum -c` checks these two"),
         (
             f"`{one}/global/TABLE`, `.../regional/TABLE`",
             "rows as PostgreSQL's `COPY` writes them, with the `columns` of the manifest: compressed with gzip, "
@@ -155,6 +161,10 @@ def _backup() -> list[tuple[str, str]]:
             f"`{manifest.BLOBS}/XXXXXX/BLOB`",
             "a blob, shared by all backups, below the first digits of its id: the id (16 bytes), its encrypted "
             f"segments, and the SHA-256 of all that ({blob_files.EXTRA_BYTES - 16} bytes)",
+        ),
+        (
+            f"`{manifest.BLOBS}/XXXXXX/BLOB{stored_blobs.DAMAGE_MARK}`",
+            "an empty file that asks the next backup or repair to copy the blob again",
         ),
     ]
 
@@ -175,7 +185,7 @@ def _snapshot() -> list[tuple[str, str]]:
         ),
         (
             "1 and up",
-            "the table files of a backup, and those of nodes, stores, cells, backup schedules and server key uses. "
+            "the table files of a backup, and those of nodes, stores, cells, server key uses and the deployment's id. "
             f"They are concatenated in the order of the manifest and cut into pieces of {layout.PIECE_BYTES >> 20} "
             "MiB. All pieces have the same profile and stores",
         ),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from anvil_site.backup.restore import LEASE_NAME as RESTORE
+from anvil_site.backup.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
 from anvil_site.snapshots.catalog import LEASE_NAME as METADATA_SNAPSHOT
 from control.services.repair.healing_tally import NAME as HEALING_TALLY
 from control.services.repair.repair_rate import NAME as REPAIR_RATE
@@ -52,7 +52,8 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
 }
 
 LEASES: Final = (
-    ((BACKUP, RESTORE), "[backups](../operate/back-up.md)"),
+    ((BACKUP, RESTORE_LEASE), "[backups](../operate/back-up.md)"),
+    ((DEPLOYMENT_LEASE,), "stores the [deployment's id](../operate/back-up.md#one-deployment-per-place)"),
     ((METADATA_SNAPSHOT,), "writes and checks [metadata snapshots](../operate/recover.md#metadata-snapshots)"),
     (("journal",), "drops old changes (`JOURNAL_RETENTION_SECONDS`)"),
     ((USAGE,), "adds up the usage of buckets"),

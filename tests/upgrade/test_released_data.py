@@ -13,6 +13,7 @@ from tests.support.node_process import PRESENT
 from tests.support.programs.open_id import OpenIdIssuer
 from tests.support.programs.webhook_receiver import webhook_receiver
 from tests.upgrade import replication_stories, stored_buckets, stored_identities, stored_objects
+from tests.upgrade.backup_story import backups_are_verified_extended_and_restored  # noqa: F401 - registers it
 from tests.upgrade.checkout import from_version, software_or_skip
 from tests.upgrade.corrections import unexplained
 from tests.upgrade.differences import differences

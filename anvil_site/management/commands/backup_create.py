@@ -7,7 +7,7 @@ import sys
 from argparse import ArgumentParser
 from typing import Any
 
-from anvil_site.management.backup_command import BackupCommand, run_with_progress, target_of
+from anvil_site.management.backup_command import BackupCommand, add_adopt, run_with_progress, target_of
 from control.management.arguments import limit
 from control.management.output import FAILED
 
@@ -16,12 +16,16 @@ class Command(BackupCommand):
     help = (
         "Back up everything while the nodes run, as of one instant. Content that PLACE has already is not copied "
         "again. Keep the server key (ANVIL_SECRET_ENCRYPTION_KEY) elsewhere: without it nothing can be restored. Exit "
-        "1 if objects were unreadable."
+        "1 if objects were unreadable, damage remains, or PLACE belongs to another deployment."
     )
 
     def arguments(self, parser: ArgumentParser) -> None:
         super().arguments(parser)
         parser.add_argument("--keep", type=limit, metavar="N", help="then remove all backups but the newest N")
+        parser.add_argument(
+            "--verify", action="store_true", help="read the new backup again and repair it, before any is removed"
+        )
+        add_adopt(parser)
 
     def run(self, **given: Any) -> None:
         from anvil_site.backup.create import create
@@ -29,20 +33,28 @@ class Command(BackupCommand):
         from anvil_site.configuration.option_sources import load_options
 
         target, progress = target_of(given["target"]), Progress()
-        making = create(load_options(os.environ), target, progress, keep=given["keep"])
-        manifest, removed = run_with_progress(making, progress)
+        chosen = {name: given[name] for name in ("keep", "verify", "adopt")}
+        made = run_with_progress(create(load_options(os.environ), target, progress, **chosen), progress)
+        manifest = made.manifest
         self.show(
             {
                 "backup": manifest.id,
+                "deployment": made.deployment,
                 "instant": manifest.instant,
                 "rows": progress.rows,
                 "blobs": manifest.blobs["rows"],
                 "blobs_written": progress.blobs,
                 "bytes_written": progress.bytes,
+                "repaired": made.repaired,
                 "unreadable": manifest.unreadable,
-                "removed": removed,
+                "removed": made.removed,
+                "foreign": made.foreign,
                 "server_keys": sorted(manifest.keys),
             }
         )
-        if manifest.unreadable:
+        for problem in made.problems:
+            self.stderr.write(problem)
+        if made.foreign and given["keep"] is not None:
+            self.stderr.write("Backups that are not known to be from this deployment are kept; --adopt includes them.")
+        if manifest.unreadable or made.problems:
             sys.exit(FAILED)

@@ -2,29 +2,45 @@
 
 from __future__ import annotations
 
-from typing import Any
+import sys
+from typing import Any, Final
 
+from anvil_site.backup.target import BackupFailed, Target
 from anvil_site.management.backup_command import BackupCommand, target_of
+from control.management.output import FAILED
+
+_COLUMNS: Final = ("backup", "region", "version", "rows", "blobs", "unreadable", "server_keys", "deployment")
 
 
 class Command(BackupCommand):
-    help = "Show the complete backups in PLACE, oldest first."
+    help = "Show the complete backups in PLACE, oldest first. Exit 1 if the manifest of one cannot be read."
 
     def run(self, **given: Any) -> None:
-        from anvil_site.backup.manifest import complete_backups, read_manifest
+        from anvil_site.backup.manifest import complete_backups
 
         target = target_of(given["target"])
-        manifests = [read_manifest(target, backup_id) for backup_id in complete_backups(target)]
-        rows = [
-            {
-                "backup": manifest.id,
-                "region": manifest.region,
-                "version": manifest.version,
-                "rows": sum(table["rows"] for table in manifest.tables),
-                "blobs": manifest.blobs["rows"],
-                "unreadable": len(manifest.unreadable),
-                "server_keys": sorted(manifest.keys),
-            }
-            for manifest in manifests
-        ]
-        self.list(rows, columns=("backup", "region", "version", "rows", "blobs", "unreadable", "server_keys"))
+        found, rows = complete_backups(target), []
+        for backup_id in found:
+            try:
+                rows.append(_row(target, backup_id))
+            except BackupFailed as error:
+                self.stderr.write(str(error))
+        self.list(rows, columns=_COLUMNS)
+        if len(rows) < len(found):
+            sys.exit(FAILED)
+
+
+def _row(target: Target, backup_id: str) -> dict[str, Any]:
+    from anvil_site.backup.manifest import read_deployment, read_manifest
+
+    manifest = read_manifest(target, backup_id)
+    return {
+        "backup": manifest.id,
+        "region": manifest.region,
+        "version": manifest.version,
+        "rows": sum(table["rows"] for table in manifest.tables),
+        "blobs": manifest.blobs["rows"],
+        "unreadable": len(manifest.unreadable),
+        "server_keys": sorted(manifest.keys),
+        "deployment": read_deployment(target, backup_id),
+    }

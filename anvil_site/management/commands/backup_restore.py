@@ -5,18 +5,30 @@ from __future__ import annotations
 import os
 import sys
 from argparse import ArgumentParser
-from typing import Any
+from typing import TYPE_CHECKING, Any, Final
 
+from django.core.management.base import CommandError
+
+from anvil_site.backup.manifest import Manifest, chosen
+from anvil_site.backup.progress import Progress
+from anvil_site.backup.target import Target
 from anvil_site.management.backup_command import BackupCommand, add_backup, run_with_progress, target_of
-from control.management.output import FAILED
+from control.management.output import FAILED, USAGE, printable
+
+if TYPE_CHECKING:
+    from anvil_site.configuration.options import Options
+
+_OF_A_BUCKET: Final = ("into", "allow_recreated_tenant", "ignore_new_defaults")
 
 
 class Command(BackupCommand):
     help = (
         "Restore a backup into the running, empty cluster of this node: other nodes and drives than before are fine. "
         "Start it with the server key (ANVIL_SECRET_ENCRYPTION_KEY) of the cluster that was backed up. If it is "
-        "interrupted, run it again. With --bucket the cluster may be in use."
+        "interrupted, run it again. Remotes, webhooks and backup schedules come back paused. With --bucket the "
+        "cluster may be in use. Exit 1 if anything was left out."
     )
+    changes_things = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         super().arguments(parser)
@@ -30,27 +42,67 @@ class Command(BackupCommand):
         only.add_argument(
             "--bucket", help="only the objects of this bucket whose keys it does not have now; it may be gone itself"
         )
+        parser.add_argument(
+            "--into", metavar="BUCKET", help="with --bucket: restore into this bucket of the same tenant"
+        )
+        parser.add_argument(
+            "--allow-recreated-tenant",
+            action="store_true",
+            help="with --bucket: the tenant that has the owner's name now is the same customer",
+        )
+        parser.add_argument(
+            "--ignore-new-defaults",
+            action="store_true",
+            help="with --bucket: keep encryption and retention as they were, despite the bucket's new defaults",
+        )
+        parser.add_argument(
+            "--without-pgvector", action="store_true", help="restore vectors although the database cannot search them"
+        )
 
     def run(self, **given: Any) -> None:
-        from anvil_site.backup.manifest import chosen
-        from anvil_site.backup.progress import Progress
-        from anvil_site.backup.restore import restore
         from anvil_site.configuration.option_sources import load_options
+
+        if given["bucket"] is None and (stray := [name for name in _OF_A_BUCKET if given[name] not in (None, False)]):
+            raise CommandError(f"--{stray[0].replace('_', '-')} needs --bucket", returncode=USAGE)
+        if "" in (given["bucket"], given["into"]):
+            raise CommandError("--bucket and --into need the name of a bucket", returncode=USAGE)
+        target = target_of(given["target"])
+        restore = self._restore_all if given["bucket"] is None else self._restore_bucket
+        if not restore(load_options(os.environ), target, chosen(target, given["backup"]), given):
+            sys.exit(FAILED)
+
+    def _restore_bucket(self, options: Options, target: Target, manifest: Manifest, given: dict[str, Any]) -> bool:
+        from anvil_site.backup.bucket_objects import Report
+        from anvil_site.backup.bucket_rows import BucketRequest
+        from anvil_site.backup.one_bucket import BucketRestore
         from anvil_site.management.node_here import node_here
 
-        target, progress = target_of(given["target"]), Progress()
-        manifest, options = chosen(target, given["backup"]), load_options(os.environ)
-        if given["bucket"]:
-            from anvil_site.backup.one_bucket import BucketRestore
+        progress, report = Progress(), Report(self.stderr.write)
+        request = BucketRequest(given["bucket"], self.origin(given), **{name: given[name] for name in _OF_A_BUCKET})
+        run_with_progress(
+            BucketRestore(options, node_here(), target, manifest, progress, report=report).run(request), progress
+        )
+        self.show(
+            {
+                "restored": manifest.id,
+                "bucket": request.into or request.bucket,
+                "keys": report.keys,
+                "made_private": report.changed,
+                "left_out": report.left_out,
+            }
+        )
+        return not report.left_out
 
-            one = BucketRestore(options, node_here(), target, manifest, progress)
-            keys = run_with_progress(one.run(*one.bucket(given["bucket"])), progress)
-            self.show({"restored": manifest.id, "bucket": given["bucket"], "keys": keys})
-            return
-        restoring = restore(options, node_here(), target, manifest, progress, region_only=given["region_only"])
-        damaged = run_with_progress(restoring, progress)
-        for damage in damaged:
+    def _restore_all(self, options: Options, target: Target, manifest: Manifest, given: dict[str, Any]) -> bool:
+        from anvil_site.backup.paused_work import advice, paused_work
+        from anvil_site.backup.restore import Request, restore
+        from anvil_site.management.node_here import node_here
+
+        progress, request = Progress(), Request(self.origin(given), given["region_only"], given["without_pgvector"])
+        losses = run_with_progress(restore(options, node_here(), target, manifest, progress, request=request), progress)
+        for damage in losses.damaged:
             self.stderr.write(damage)
+        paused = paused_work(options.region)
         self.show(
             {
                 "restored": manifest.id,
@@ -58,13 +110,17 @@ class Command(BackupCommand):
                 "rows": progress.rows,
                 "blobs": progress.blobs,
                 "bytes": progress.bytes,
-                "unreadable": manifest.unreadable,
-                "damaged": len(damaged),
+                "unreadable": losses.unreadable,
+                "damaged": len(losses.damaged),
+                "paused_remotes": list(paused.remotes),
+                "paused_webhooks": list(paused.webhooks),
+                "paused_schedules": list(paused.schedules),
             }
         )
-        if not given["region_only"]:
+        if not request.region_only:
             self.stderr.write(
                 "Clients use the access keys of the backup; those in credentials.env of this node are gone."
             )
-        if damaged:
-            sys.exit(FAILED)
+        for line in advice(paused, options):
+            self.stderr.write(printable(line))
+        return not (losses.damaged or losses.unreadable)

@@ -5,16 +5,23 @@ from __future__ import annotations
 import os
 import re
 from argparse import ArgumentParser, ArgumentTypeError
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from django.core.management.base import CommandError
 
-from anvil_site.management.backup_command import BackupCommand, place_of
+from anvil_site.backup.target import BackupFailed
+from anvil_site.management.backup_command import BackupCommand, add_adopt, place_of
+from control.backup_place import BackupPlace
 from control.management.arguments import limit
 from control.management.output import USAGE
 
-_COLUMNS: Final = ("place", "node", "every_seconds", "keep", "due", "last_backup", "last_error")
+if TYPE_CHECKING:
+    from anvil_site.configuration.options import Options
+
+_COLUMNS: Final = ("place", "node", "every_seconds", "keep", "due", "last_backup", "last_error", "verified", "paused")
 _PERIOD: Final = re.compile(r"(\d{1,6})([mhd])")
+_LONGEST_DAYS: Final = 24_000
+"""The seconds are stored in 31 bits."""
 _SECONDS: Final = {"m": 60, "h": 3600, "d": 86400}
 
 
@@ -31,35 +38,81 @@ class Command(BackupCommand):
         )
         parser.add_argument("--every", type=_period, default="1d", metavar="TIME", help="30m, 6h or 1d; default: 1d")
         parser.add_argument("--keep", type=limit, default=7, metavar="N", help="keep the newest N; default: 7")
-        parser.add_argument("--remove", action="store_true", help="end the schedule; its backups stay")
+        parser.add_argument(
+            "--verify-every",
+            type=_period_or_never,
+            default="7d",
+            metavar="TIME",
+            help="how often a backup is read again and repaired, or `never`; default: 7d",
+        )
+        add_adopt(parser)
+        only = parser.add_mutually_exclusive_group()
+        only.add_argument("--remove", action="store_true", help="end the schedule; its backups stay")
+        only.add_argument(
+            "--resume", action="store_true", help="resume a schedule that a restore has paused, unchanged"
+        )
 
     def run(self, **given: Any) -> None:
         from anvil_site.configuration.option_sources import load_options
         from control.deployment import installed
-        from control.models import BackupSchedule, Region
+        from control.models import Region
         from control.services.repair import backup_schedules
 
-        region = Region.objects.get(name=load_options(os.environ).region)
-        if given["target"] is None:
-            if given["remove"]:
-                raise CommandError("say of which PLACE the schedule is to be removed", returncode=USAGE)
-            self.list([_row(schedule) for schedule in BackupSchedule.objects.filter(region=region)], columns=_COLUMNS)
+        options = load_options(os.environ)
+        region, text, origin = Region.objects.get(name=options.region), given["target"], self.origin(given)
+        if text is None:
+            if given["remove"] or given["resume"] or given["adopt"]:
+                raise CommandError("name the PLACE of the schedule", returncode=USAGE)
+            self.list([_row(schedule) for schedule in region.backup_schedules.all()], columns=_COLUMNS)
             return
-        place, origin = place_of(given["target"]), self.origin(given)
+        # A restored schedule may name an alias that this node does not have.
+        if (given["remove"] or given["resume"]) and not region.backup_schedules.filter(place=text).exists():
+            text = place_of(text).text
         if given["remove"]:
-            backup_schedules.remove(region, place.text, origin=origin)
-            self.show({"removed": place.text})
+            backup_schedules.remove(region, text, origin=origin)
+            self.show({"removed": text})
+            return
+        key_ring = installed().key_ring
+        paused = backup_schedules.scheduled(region, text) if given["resume"] else None
+        place = place_of(text) if paused is None else backup_schedules.place_of(paused, key_ring)
+        if place.session_token:
+            raise CommandError(
+                f"The credential for {place.text} is temporary. A schedule needs a permanent access key.",
+                returncode=USAGE,
+            )
+        node_id = _node_id() if place.is_local else ""
+        backup_schedules.validate_period(given["every"])
+        self._check_owner(options, place, adopt=given["adopt"])
+        if paused is not None:
+            self.show(_row(backup_schedules.resume(paused, node_id=node_id, origin=origin)))
             return
         schedule = backup_schedules.put(
             region,
             place,
-            node_id=_node_id() if place.is_local else "",
+            node_id=node_id,
             every_seconds=given["every"],
             keep=given["keep"],
-            key_ring=installed().key_ring,
+            verify_every_seconds=given["verify_every"],
+            key_ring=key_ring,
             origin=origin,
         )
         self.show(_row(schedule))
+
+    def _check_owner(self, options: Options, place: BackupPlace, *, adopt: bool) -> None:
+        from anvil_site.backup.deployment import Deployment
+        from anvil_site.backup.ownership import ForeignPlaceError, claim, require_usable
+        from anvil_site.backup.places import target_at
+
+        target, deployment = target_at(place), Deployment.of(options)
+        if adopt:
+            claim(target, deployment, adopt=True)
+            return
+        try:
+            require_usable(target, deployment)
+        except ForeignPlaceError:
+            raise
+        except BackupFailed as error:
+            self.stderr.write(f"The place cannot be used at the moment: {error}")
 
 
 def _node_id() -> str:
@@ -77,6 +130,9 @@ def _row(schedule: Any) -> dict[str, Any]:
         "due": schedule.due_at,
         "last_backup": schedule.last_backup or None,
         "last_error": schedule.last_error or None,
+        "verify_every_seconds": schedule.verify_every_seconds or None,
+        "verified": schedule.verified_at,
+        "paused": schedule.paused,
     }
 
 
@@ -85,4 +141,11 @@ def _period(text: str) -> int:
     match = _PERIOD.fullmatch(text)
     if match is None:
         raise ArgumentTypeError(f"{text!r} is not a time as 30m, 6h or 1d")
-    return int(match[1]) * _SECONDS[match[2]]
+    seconds = int(match[1]) * _SECONDS[match[2]]
+    if not 0 < seconds <= _LONGEST_DAYS * _SECONDS["d"]:
+        raise ArgumentTypeError(f"{text!r} is not between 1m and {_LONGEST_DAYS}d")
+    return seconds
+
+
+def _period_or_never(text: str) -> int:
+    return 0 if text == "never" else _period(text)

@@ -2,23 +2,28 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from argparse import ArgumentParser
+from collections.abc import Iterable
 from typing import Any
 
-from anvil_site.management.backup_command import BackupCommand, add_backup, target_of
+from anvil_site.management.backup_command import BackupCommand, add_backup, run_with_progress, target_of
 from control.management.output import FAILED
 
 
 class Command(BackupCommand):
     help = (
-        "Read every byte of a backup and name the files that are missing or have changed. Needs no node and no key. "
-        "Exit 0 if all is intact."
+        "Read every byte of a backup and name the files that are missing or have changed. The next backup copies "
+        "damaged content again. Without --repair it needs no node and no key. Exit 0 if all is intact in the end."
     )
 
     def arguments(self, parser: ArgumentParser) -> None:
         super().arguments(parser)
         add_backup(parser)
+        parser.add_argument(
+            "--repair", action="store_true", help="copy damaged content again now; run it on a node that owns PLACE"
+        )
 
     def run(self, **given: Any) -> None:
         from anvil_site.backup.manifest import chosen
@@ -27,9 +32,16 @@ class Command(BackupCommand):
 
         target, progress = target_of(given["target"]), Progress()
         manifest = chosen(target, given["backup"])
-        damaged = []
-        for finding in verify(target, manifest, progress):
-            damaged.append(finding)
+        findings: Iterable[str] = verify(target, manifest, progress)
+        damaged = repaired = 0
+        if given["repair"]:
+            from anvil_site.backup.repair import repair
+            from anvil_site.configuration.option_sources import load_options
+
+            outcome = run_with_progress(repair(load_options(os.environ), target, manifest, progress), progress)
+            findings, repaired = outcome.problems, outcome.repaired
+        for finding in findings:
+            damaged += 1
             self.stderr.write(finding)
         self.show(
             {
@@ -37,8 +49,11 @@ class Command(BackupCommand):
                 "rows": progress.rows,
                 "blobs": progress.blobs,
                 "bytes": progress.bytes,
-                "damaged": len(damaged),
+                "damaged": damaged,
+                "repaired": repaired,
             }
         )
         if damaged:
+            if not given["repair"]:
+                self.stderr.write("Add --repair to copy content again. Damaged metadata needs a new backup.")
             sys.exit(FAILED)

@@ -140,6 +140,8 @@ def _summary(outcome: Outcome) -> dict[str, Any]:
 
 
 def _conclusion(outcome: Outcome) -> list[str]:
+    from dataplane.metadata.vectors.item_rows import VectorsUnavailable
+
     sentences = []
     if outcome.skipped_snapshots:
         sentences.append("A newer snapshot could not be used. Its files are kept.")
@@ -147,6 +149,8 @@ def _conclusion(outcome: Outcome) -> list[str]:
         sentences.append(f"Objects that cannot be read because their shards are gone: {outcome.unreadable:,}.")
     if outcome.blobs.later:
         sentences.append(f"Lost objects or parts that were written after the snapshot: {outcome.blobs.later:,}.")
+    if outcome.lacks_pgvector:
+        sentences.append(f"The vectors are recovered, but cannot be queried yet. {VectorsUnavailable()}")
     if outcome.blobs.unknown_files:
         sentences.append("Shard files that belong to no object are kept until you decide (docs/operate/recover.md).")
     return [

@@ -143,7 +143,10 @@ class Recovery:
             self._say(f"Restoring the snapshot {choice.contents.layout.name}, taken {instant:%Y-%m-%d %H:%M:%S} UTC.")
             restoration = Restoration(self._options, files, choice, reported, self._request.origin)
             token = staging.read_token(reader)
-            return restoration.run(token, show_lost, with_global=loaded is None and not self._request.region_only)
+            region_only = self._request.region_only
+            return restoration.run(
+                token, show_lost, with_global=loaded is None and not region_only, region_only=region_only
+            )
 
 
 def _missing_nodes(listed: Sequence[ListedStore], reported: Sequence[staging.ReportedNode]) -> list[str]:

@@ -11,8 +11,9 @@ from typing import Any, Final
 from django.db import transaction
 from psycopg.types.json import Jsonb
 
+from anvil_site.backup.data_migrations import replay_data_migrations
 from anvil_site.backup.instant import connected, take_time
-from anvil_site.backup.restore import make_missing_bucket_states
+from anvil_site.backup.restore import lacks_pgvector, make_missing_bucket_states
 from anvil_site.backup.target import BackupFailed
 from anvil_site.configuration.options import Options
 from anvil_site.databases.database_access import urls_by_alias
@@ -51,6 +52,7 @@ class Outcome:
     unreadable: int
     blobs: BlobCounts
     missing_stores: list[int]
+    lacks_pgvector: bool
 
     @property
     def is_complete(self) -> bool:
@@ -77,7 +79,7 @@ class Restoration:
         self._reported = reported
         self._origin = origin
 
-    def run(self, token: str, show_lost: ShowLost, *, with_global: bool) -> Outcome:
+    def run(self, token: str, show_lost: ShowLost, *, with_global: bool, region_only: bool) -> Outcome:
         """Restore the databases. `token` identifies the recovery, so that a later run recognizes this one's work."""
         migrate(self._urls)
         if with_global:
@@ -85,6 +87,7 @@ class Restoration:
         self._register_later_stores()
         outcome = self._load_regional(show_lost)
         make_missing_bucket_states(self._region)
+        replay_data_migrations(self._contents.manifest, [REGIONAL_ALIAS] if region_only else self._urls)
         if not with_global:
             with transaction.atomic():
                 audit.record(self._origin, AUDIT_ACTION, outcome.snapshot, after={"region": self._region})
@@ -133,7 +136,9 @@ class Restoration:
         expected = {store.store_id for store in self._contents.stores} - reported
         missing = [store.number for store in stores if store.id in expected]
         name = self._contents.layout.name
-        return Outcome(name, self._instant, len(self._choice.skipped), versions, unreadable, counts, missing)
+        no_pgvector = lacks_pgvector(self._urls[REGIONAL_ALIAS], self._contents.manifest)
+        skipped = len(self._choice.skipped)
+        return Outcome(name, self._instant, skipped, versions, unreadable, counts, missing, no_pgvector)
 
     def _catalog(self) -> Catalog:
         """Take over the restored snapshot and its predecessors. Newer ones stay out of the catalog, and are kept."""

@@ -37,7 +37,12 @@ class Standing(NamedTuple):
     """Of the newest backups of each schedule."""
 
 
-_AUDITED = ("place", "node_id", "endpoint_url", "access_key", "every_seconds", "keep")
+_AUDITED = ("place", "node_id", "endpoint_url", "access_key", "every_seconds", "keep", "verify_every_seconds", "paused")
+
+
+def validate_period(every_seconds: int) -> None:
+    if every_seconds < SHORTEST_SECONDS:
+        raise InvalidArgument("every", str(every_seconds), f"at least {SHORTEST_SECONDS} seconds are needed")
 
 
 def put(
@@ -47,13 +52,13 @@ def put(
     node_id: str,
     every_seconds: int,
     keep: int,
+    verify_every_seconds: int,
     key_ring: KeyRing,
     origin: Origin,
 ) -> BackupSchedule:
     """Replaces the schedule of that place; the first backup is due at once. `node_id`: whose folder it is, else any
     node makes the backups."""
-    if every_seconds < SHORTEST_SECONDS:
-        raise InvalidArgument("every", str(every_seconds), f"at least {SHORTEST_SECONDS} seconds are needed")
+    validate_period(every_seconds)
     key_id, sealed = key_ring.seal(place.secret_key.encode(), _context(place.text))
     with transaction.atomic():
         schedule, _ = BackupSchedule.objects.update_or_create(
@@ -70,12 +75,32 @@ def put(
                 "key_id": key_id,
                 "every_seconds": every_seconds,
                 "keep": keep,
+                "verify_every_seconds": verify_every_seconds,
+                "paused": False,
                 "due_at": Now(),
             },
         )
         schedule.refresh_from_db()
         audit.record(origin, "backup.schedule", place.text, after=audit.snapshot(schedule, *_AUDITED))
     return schedule
+
+
+def scheduled(region: Region, place: str) -> BackupSchedule:
+    """Return the schedule of the place. Raise `NoSuchResource`."""
+    schedule = BackupSchedule.objects.filter(region=region, place=place).first()
+    if schedule is None:
+        raise NoSuchResource("scheduled backup", place)
+    return schedule
+
+
+def resume(schedule: BackupSchedule, *, node_id: str, origin: Origin) -> BackupSchedule:
+    """Make the next backup due at once. `node_id` is the node that has the folder, or empty for a bucket."""
+    before = audit.snapshot(schedule, *_AUDITED)
+    with transaction.atomic():
+        BackupSchedule.objects.filter(pk=schedule.pk).update(paused=False, node_id=node_id, due_at=Now())
+        row = scheduled(schedule.region, schedule.place)
+        audit.record(origin, "backup.schedule", row.place, before=before, after=audit.snapshot(row, *_AUDITED))
+    return row
 
 
 def remove(region: Region, place: str, *, origin: Origin) -> None:
@@ -93,7 +118,7 @@ def take_due(region: str, node_id: str) -> BackupSchedule | None:
     """One that this node is to make now; no other node gets it before it is due again."""
     with transaction.atomic():
         due = BackupSchedule.objects.select_for_update(skip_locked=True, of=("self",)).filter(
-            region__name=region, due_at__lte=Now(), node_id__in=("", node_id)
+            region__name=region, paused=False, due_at__lte=Now(), node_id__in=("", node_id)
         )
         schedule = due.order_by("due_at").first()
         if schedule is not None:
@@ -102,8 +127,21 @@ def take_due(region: str, node_id: str) -> BackupSchedule | None:
     return schedule
 
 
-def done(schedule: BackupSchedule, backup_id: str) -> None:
-    BackupSchedule.objects.filter(pk=schedule.pk).update(last_backup=backup_id, last_error="")
+def is_verification_due(schedule: BackupSchedule) -> bool:
+    """Return whether the next backup is the last one before the verification interval would be exceeded."""
+    if not schedule.verify_every_seconds:
+        return False
+    since = Now() - timedelta(seconds=schedule.verify_every_seconds - schedule.every_seconds)
+    return not BackupSchedule.objects.filter(pk=schedule.pk, verified_at__gt=since).exists()
+
+
+def verified(schedule: BackupSchedule) -> None:
+    BackupSchedule.objects.filter(pk=schedule.pk).update(verified_at=Now())
+
+
+def done(schedule: BackupSchedule, backup_id: str, problem: str = "") -> None:
+    """Record a finished backup. A `problem` raises the alert, but does not bring the next backup forward."""
+    BackupSchedule.objects.filter(pk=schedule.pk).update(last_backup=backup_id, last_error=problem[:1000])
 
 
 def failed(schedule: BackupSchedule, reason: str) -> None:
@@ -117,7 +155,7 @@ def standing(region: str) -> Standing:
     found = BackupSchedule.objects.filter(region__name=region).aggregate(
         schedules=Count("pk"),
         failed=Count("pk", filter=~Q(last_error="")),
-        late=Count("pk", filter=Q(last_error="", due_at__lt=late)),
+        late=Count("pk", filter=Q(last_error="") & (Q(due_at__lt=late) | Q(paused=True))),
         oldest=Min("last_backup", filter=~Q(last_backup="")),
     )
     return Standing(**found)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 import signal
 import subprocess
 import threading
@@ -12,13 +13,16 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import psycopg
 import pytest
 from botocore.exceptions import ClientError
 
 from anvil_site.databases.postgres import EmbeddedPostgres, create_databases
 from tests.integration.node.conftest import Node, StartNode
+from tests.support.backup_places import flip
 from tests.support.first_app import app_of, first_app
 from tests.support.postgres import TEST_SETTINGS
+from tests.support.programs.webhook_receiver import webhook_receiver
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -190,47 +194,119 @@ def test_a_backup_under_load_is_of_one_instant_and_restored_on_other_drives(
     assert "holds buckets or objects" in refused.stderr
 
 
-def test_a_changed_byte_is_named_and_the_rest_can_be_restored(
+def shown(node: Node, *arguments: str) -> Any:
+    return json.loads(node.command(*arguments, "--format", "json").stdout)
+
+
+def refusal(node: Node, *arguments: str) -> str:
+    done = node.command(*arguments, check=False)
+    assert done.returncode == 1, done.stdout + done.stderr
+    return done.stderr
+
+
+def flip_silently(file: Path) -> None:
+    """Damage the file as a drive does, without a new modification time."""
+    before = file.stat()
+    flip(file)
+    os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
+
+
+def test_damage_is_named_repaired_and_left_out_of_a_restore(node: Node, start_node: StartNode, tmp_path: Path) -> None:
+    place = tmp_path / "backups"
+    first = shown(node, "backup_create", str(place))["backup"]
+    rotten, overwritten, *_ = place.glob("blobs/*/*")
+    flip_silently(rotten)
+    assert f"{rotten.relative_to(place)} has changed" in refusal(node, "backup_verify", str(place))
+    flip(overwritten)
+    second = shown(node, "backup_create", str(place))
+    assert second["repaired"] == 2
+    flip_silently(rotten)
+    repaired = shown(node, "backup_verify", str(place), "--repair")
+    assert (repaired["repaired"], repaired["damaged"], list(place.glob("blobs/*/*.damaged"))) == (1, 0, [])
+
+    table = place / "backups" / second["backup"] / "global" / "control_bucket"
+    flip(table)
+    flip(rotten)
+    new = start_node("new", stores(tmp_path / "new", 2))
+    new.wait_ready()
+    said = refusal(new, "backup_restore", str(place))
+    assert f"{table.relative_to(place)} has changed" in said
+    assert f"the next one is {first}" in said
+    assert f"{rotten.relative_to(place)} has changed" in refusal(new, "backup_restore", str(place), first)
+    totals = json.loads(new.command("verify", "--format", "json", check=False).stdout)["totals"]
+    assert (totals["objects"], totals["lost"]) == (OLD, 1)
+    table.unlink()
+    assert f"{table} is missing" in refusal(node, "backup_verify", str(place))
+
+
+def test_another_cluster_neither_restores_without_the_key_nor_prunes(
     node: Node, start_node: StartNode, tmp_path: Path
 ) -> None:
     place = tmp_path / "backups"
     node.command("backup_create", str(place))
-    assert node.command("backup_verify", str(place)).returncode == 0
-    blob = next(place.glob("blobs/*/*"))
-    table = next(place.glob("backups/*/regional/object_version"))
-    flip(blob)
-    new = start_node("new", stores(tmp_path / "new", 2))
-    new.wait_ready()
-    restored = new.command("backup_restore", str(place), check=False)
-    assert restored.returncode == 1
-    assert f"{blob.relative_to(place)} has changed" in restored.stderr
-    totals = json.loads(new.command("verify", "--format", "json", check=False).stdout)["totals"]
-    assert (totals["objects"], totals["lost"]) == (OLD, 1)
-
-    flip(table)
-    done = node.command("backup_verify", str(place), check=False)
-    assert done.returncode == 1
-    for file in (blob, table):
-        assert f"{file.relative_to(place)} has changed" in done.stderr
-    table.unlink()
-    assert f"{table} is missing" in node.command("backup_verify", str(place), check=False).stderr
-
-
-def flip(file: Path) -> None:
-    data = bytearray(file.read_bytes())
-    data[len(data) // 2] ^= 1
-    file.write_bytes(data)
-
-
-def test_another_key_is_refused_before_anything_is_written(node: Node, start_node: StartNode, tmp_path: Path) -> None:
-    place = str(tmp_path / "backups")
-    node.command("backup_create", place)
+    files = sorted(place.rglob("*"))
     new = start_node("new", {"WORKERS": "1"})
     new.wait_ready()
-    done = new.command("backup_restore", place, check=False)
-    assert done.returncode == 1
-    assert "ANVIL_SECRET_ENCRYPTION_KEY has another server key 'primary'" in done.stderr
+    assert "ANVIL_SECRET_ENCRYPTION_KEY has another server key 'primary'" in refusal(new, "backup_restore", str(place))
     assert new.s3().list_buckets()["Buckets"] == []
+    assert "belongs to the deployment" in refusal(new, "backup_create", str(place), "--keep", "1")
+    assert sorted(place.rglob("*")) == files
+
+
+def test_a_restored_copy_reaches_nothing_outside_until_it_is_told_to(
+    node: Node, start_node: StartNode, tmp_path: Path
+) -> None:
+    place, s3, secret = str(tmp_path / "backups"), node.s3(), tmp_path / "secret"
+    secret.write_text("unused")
+    of_tenant = ("--tenant-name", "default")
+    with webhook_receiver() as receiver:
+        keys = ("--access-key", "AK", "--secret-key-file", str(secret))
+        node.command("remotes_create", *of_tenant, "--name", "offsite", "--url", receiver.url, *keys)
+        for name in ("hook", "active"):
+            node.command("webhooks_create", *of_tenant, "--webhook-name", name, "--url", receiver.url)
+        topic = {"TopicArn": "arn:aws:sns:us-east-1:default:hook", "Events": ["s3:ObjectCreated:*"]}
+        s3.put_bucket_notification_configuration(
+            Bucket="first", NotificationConfiguration={"TopicConfigurations": [topic]}
+        )
+        node.command("webhooks_pause", *of_tenant, "--webhook-name", "hook")
+        s3.put_object(Bucket="first", Key="queued", Body=b"x")
+        wait_until(lambda: is_waiting(node, "queued"), "the event waits", pause_seconds=0.5)
+        node.command("backup_schedule", place, "--every", "6h")
+        new = start_node("new", stores(tmp_path / "new", 1))
+        wait_until(lambda: next(Path(place).glob("backups/*/manifest.json"), None), "the node makes the backup")
+        new.wait_ready()
+
+        restored = new.command("backup_restore", place)
+        for command in (
+            "anvil admin remotes resume offsite --tenant-name default",
+            "anvil admin webhooks resume active --tenant-name default",
+            f"anvil backup schedule {place} --resume --adopt",
+        ):
+            assert command in restored.stderr
+        copy = as_before(new, node)
+        wait_until(lambda: has(copy, "first"), "the node knows the restored buckets")
+        copy.put_object(Bucket="first", Key="later", Body=b"x")
+        wait_until(lambda: is_waiting(new, "later"), "the event waits", pause_seconds=0.5)
+        assert receiver.told("first") == []
+        new.command("webhooks_resume", *of_tenant, "--webhook-name", "hook")
+        wait_until(lambda: {key for _, key in receiver.told("first")} == {"queued", "later"}, "both events arrive")
+
+    assert "belongs to the deployment" in refusal(new, "backup_schedule", place, "--resume")
+    resumed = shown(new, "backup_schedule", place, "--resume", "--adopt")
+    assert (resumed["paused"], resumed["every_seconds"], resumed["node"]) == (
+        False,
+        6 * 3600,
+        new.description["node_id"],
+    )
+    assert "belongs to the deployment" in refusal(node, "backup_create", place)
+
+
+def is_waiting(node: Node, key: str) -> bool:
+    """Return whether the event of this key waits for a paused webhook."""
+    tasks = shown(node, "tasks_list", "--kind", "NotifyWebhook")
+    return any(
+        f'"{key}"' in json.dumps(task["payload"]) and "is paused" in (task["last_error"] or "") for task in tasks
+    )
 
 
 def killed(node: Node, arguments: tuple[str, ...], when: Callable[[], object]) -> None:
@@ -261,37 +337,6 @@ def test_create_and_restore_go_on_after_they_were_killed(node: Node, start_node:
     assert require_content(restored) == OLD + 200
 
 
-def test_one_bucket_comes_back_while_the_cluster_is_used(node: Node, tmp_path: Path) -> None:
-    """It was deleted, and another client goes on."""
-    place, s3 = str(tmp_path / "backups"), node.s3()
-    s3.create_bucket(Bucket="kept")
-    s3.put_bucket_versioning(Bucket="first", VersioningConfiguration={"Status": "Enabled"})
-    s3.put_object(Bucket="first", Key="old/0", Body=b"a second version")
-    s3.put_object(Bucket="first", Key="secret", Body=b"secret", SSECustomerAlgorithm="AES256", SSECustomerKey="k" * 32)
-    upload = s3.create_multipart_upload(Bucket="first", Key="parts")["UploadId"]
-    part = s3.upload_part(Bucket="first", Key="parts", UploadId=upload, PartNumber=1, Body=b"p" * 100_000)
-    parts = {"Parts": [{"PartNumber": 1, "ETag": part["ETag"]}]}
-    s3.complete_multipart_upload(Bucket="first", Key="parts", UploadId=upload, MultipartUpload=parts)
-    before = s3.list_object_versions(Bucket="first")["Versions"]
-    node.command("backup_create", place)
-    for version in before:
-        s3.delete_object(Bucket="first", Key=version["Key"], VersionId=version["VersionId"])
-    s3.delete_bucket(Bucket="first")
-
-    done = json.loads(node.command("backup_restore", place, "--bucket", "first", "--format", "json").stdout)
-    assert done["keys"] == OLD + 2
-    wait_until(lambda: has(s3, "first"), "the node knows the bucket")
-    after = s3.list_object_versions(Bucket="first")["Versions"]
-    assert [(each["Key"], each["VersionId"], each["ETag"], each["IsLatest"]) for each in after] == [
-        (each["Key"], each["VersionId"], each["ETag"], each["IsLatest"]) for each in before
-    ]
-    assert s3.get_object(Bucket="first", Key="parts")["Body"].read() == b"p" * 100_000
-    sealed = s3.get_object(Bucket="first", Key="secret", SSECustomerAlgorithm="AES256", SSECustomerKey="k" * 32)
-    assert sealed["Body"].read() == b"secret"
-    assert s3.get_bucket_versioning(Bucket="first")["Status"] == "Enabled"
-    assert json.loads(node.command("verify", "--read", "--format", "json").stdout)["totals"]["lost"] == 0
-
-
 def test_backups_go_to_a_bucket_by_schedule_and_old_ones_are_removed(node: Node) -> None:
     s3 = node.s3()
     s3.create_bucket(Bucket="backups")
@@ -303,6 +348,7 @@ def test_backups_go_to_a_bucket_by_schedule_and_old_ones_are_removed(node: Node)
     def scheduled() -> Any:
         [schedule] = json.loads(node.command("backup_schedule", "--format", "json").stdout)
         assert not schedule["last_error"], schedule
+        assert schedule["verified"] or not schedule["last_backup"]
         return schedule["last_backup"]
 
     first = wait_until(scheduled, "the node makes the backup", pause_seconds=1.0)
@@ -358,6 +404,10 @@ def test_a_lost_region_comes_back_beside_the_global_database(
     s3.create_bucket(Bucket="first")
     for number in range(6):
         s3.put_object(Bucket="first", Key=f"k/{number}", Body=body_of(f"k/{number}"))
+    vectors, index = app_of(old, issued).client("s3vectors"), {"vectorBucketName": "vectors", "indexName": "index"}
+    vectors.create_vector_bucket(vectorBucketName="vectors")
+    vectors.create_index(**index, dataType="float32", dimension=2, distanceMetric="cosine")
+    vectors.put_vectors(**index, vectors=[{"key": "one", "data": {"float32": [1.0, 0.0]}}])
     old.command("backup_create", place)
     s3.create_bucket(Bucket="later")
     old.stop()
@@ -365,7 +415,15 @@ def test_a_lost_region_comes_back_beside_the_global_database(
     new = start_node("new", {**stores(tmp_path / "new", 2), **given, "REGIONAL_DATABASE_URL": servers[2]})
     new.wait_ready()
     assert "holds buckets or objects" in new.command("backup_restore", place, check=False).stderr
-    new.command("backup_restore", place, "--region-only")
+    assert "belongs to the deployment" in refusal(new, "backup_create", place)
+    with psycopg.connect(servers[2]) as regional:
+        regional.execute("DROP EXTENSION vector")
+    assert "CREATE EXTENSION vector" in refusal(new, "backup_restore", place, "--region-only")
+    new.command("backup_restore", place, "--region-only", "--without-pgvector")
+    [indexes] = [
+        row for row in json.loads(new.command("smoke", "--format", "json", check=False).stdout) if row["number"] == 10
+    ]
+    assert (indexes["state"], "pgvector" in indexes["reason"]) == ("fail", True)
     s3 = app_of(new, issued).s3()
     assert require_content(s3) == 6
     s3.put_object(Bucket="later", Key="x", Body=b"x")

@@ -35,6 +35,7 @@ def test_every_check_of_a_deployment_is_tried_and_nothing_is_left(start_node: St
     code, found = run(node)
     assert {number: row for number, row in found.items() if row["state"] == "fail"} == {}
     assert (code, len(found)) == (0, 15)
+    assert [row["check"] for row in found.values() if row["state"] != "pass"] == ["backup"]
     assert all(row["reason"] and row["seconds"] >= 0 for row in found.values())
     assert names(node) == ["default"]
     assert node.s3().list_buckets()["Buckets"] == []

@@ -1,4 +1,4 @@
-"""Files of backups: packed and read again, changed, and removed when no backup needs them."""
+"""Files of backups: packed and read again, listed, and changed."""
 
 from __future__ import annotations
 
@@ -10,21 +10,13 @@ from pathlib import Path
 import pytest
 
 from anvil_site.backup import ordered_names
-from anvil_site.backup.manifest import (
-    Manifest,
-    blob_file,
-    chosen,
-    complete_backups,
-    folder_of,
-    read_manifest,
-    write_manifest,
-)
+from anvil_site.backup.manifest import chosen, read_manifest
 from anvil_site.backup.packed_files import SEGMENT_BYTES, PackedFile, lines, unpacked
-from anvil_site.backup.retention import keep_newest
 from anvil_site.backup.server_keys import require_keys, sealed_proofs
 from anvil_site.backup.target import BackupFailed, FolderTarget
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
+from tests.support.backup_places import add_backup
 
 KEYS = {"primary": b"k" * 32}
 ENVELOPE = Envelope(KeyRing("primary", KEYS))
@@ -63,35 +55,6 @@ def test_a_cut_file_is_named(target: FolderTarget, tmp_path: Path) -> None:
         list(unpacked(target, described, ENVELOPE))
 
 
-def backup(target: FolderTarget, backup_id: str, blobs: list[str]) -> None:
-    packed = PackedFile(target, f"{folder_of(backup_id)}/blobs.gz", None)
-    for blob_id in blobs:
-        packed.write(f"{blob_id}\t1\n".encode())
-        if not any(entry.name == blob_file(blob_id) for entry in target.entries("blobs")):
-            put(target, blob_file(blob_id))
-    proofs = sealed_proofs(KEYS, backup_id)
-    write_manifest(target, Manifest(backup_id, "", "here", "1", proofs, {}, {}, [], packed.close()))
-
-
-def put(target: FolderTarget, name: str) -> None:
-    writing = target.create(name)
-    writing.write(b"x")
-    writing.commit()
-
-
-def test_content_stays_as_long_as_a_backup_needs_it(target: FolderTarget) -> None:
-    backup(target, "20260101T000000Z", ["aaaaaaaa", "bbbbbbbb"])
-    backup(target, "20260102T000000Z", ["bbbbbbbb", "cccccccc"])
-    backup(target, "20260103T000000Z", ["cccccccc", "ddddddddd"])
-    put(target, "backups/20260102T120000Z/global/of_a_killed_one")
-    assert keep_newest(target, 2) == ["20260101T000000Z"]
-    assert complete_backups(target) == ["20260102T000000Z", "20260103T000000Z"]
-    assert [entry.name for entry in target.entries("blobs")] == [
-        blob_file(blob_id) for blob_id in ("bbbbbbbb", "cccccccc", "ddddddddd")
-    ]
-    assert {entry.name.split("/")[1] for entry in target.entries("backups")} == set(complete_backups(target))
-
-
 @pytest.mark.parametrize("count", [0, 1, 4, 5, 12, 13, 200])
 def test_names_are_ordered_however_many_runs_they_fill(count: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ordered_names, "RUN_NAMES", 4)
@@ -126,7 +89,7 @@ def test_a_backup_is_chosen_by_its_time(target: FolderTarget, tmp_path: Path) ->
     with pytest.raises(BackupFailed, match="has no backup"):
         chosen(target, None)
     for backup_id in ("20260101T000000Z", "20260102T000000Z", "20260102T120000Z"):
-        backup(target, backup_id, [])
+        add_backup(target, backup_id)
     assert chosen(target, None).id == "20260102T120000Z"
     assert chosen(target, "20260102").id == "20260102T120000Z"
     assert chosen(target, "20260102T110000Z").id == "20260102T000000Z"

@@ -1,0 +1,121 @@
+"""Decides whether a deployment may write to a place, and which of the backups there it may remove.
+
+A place has one owner, because its backups share their content files and the lease that keeps a removal from racing
+with a backup exists only within one deployment.
+"""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from dataclasses import asdict, dataclass
+from typing import Final, Protocol
+
+from anvil_site.backup.manifest import complete_backups, read_deployment, read_manifest
+from anvil_site.backup.target import BackupFailed, DamagedFile, Target, read_file, write_file
+
+OWNER_FILE: Final = "owner.json"
+_FORMAT: Final = 1
+
+
+class ForeignPlaceError(BackupFailed):
+    """The place belongs to another deployment."""
+
+
+class Claimant(Protocol):
+    """The deployment that wants to use a place."""
+
+    @property
+    def id(self) -> str: ...
+
+    @property
+    def region(self) -> str: ...
+
+    def has_made(self, target: Target, backup_id: str) -> bool:
+        """Return whether it made this backup, which has no deployment id. May raise `DamagedFile`."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class _Owner:
+    deployment: str
+    region: str
+    adopted: list[str]
+    """Backups that belong to the owner although they do not carry its id."""
+    format: int = _FORMAT
+
+
+@dataclass(frozen=True, slots=True)
+class Holdings:
+    """The complete backups of a place, oldest first."""
+
+    own: list[str]
+    foreign: list[str]
+    """Not known to be the owner's. They are never removed."""
+
+
+def require_usable(target: Target, claimant: Claimant) -> None:
+    """Raise `ForeignPlaceError` if `claim` would. Write nothing."""
+    _decide(target, claimant, _read_owner(target), adopt=False)
+
+
+def claim(target: Target, claimant: Claimant, *, adopt: bool = False) -> Holdings:
+    """Record the claimant as the owner. Raise `ForeignPlaceError` if the place is another's, unless `adopt` is set."""
+    before = _read_owner(target)
+    owner, holdings = _decide(target, claimant, before, adopt=adopt)
+    if owner != before:
+        write_file(target, OWNER_FILE, json.dumps(asdict(owner), indent=1).encode() + b"\n")
+    return holdings
+
+
+def _decide(target: Target, claimant: Claimant, owner: _Owner | None, *, adopt: bool) -> tuple[_Owner, Holdings]:
+    found = complete_backups(target)
+    if (region := _region_of(target, owner, found)) not in (None, claimant.region):
+        raise ForeignPlaceError(
+            f"{target} has backups of the region {region!r}: give the region {claimant.region!r} a place of its own"
+        )
+    if owner is not None and owner.deployment != claimant.id and not adopt:
+        raise _refusal(target, claimant, f"belongs to the deployment {owner.deployment!r}")
+    adopted = set(found) if adopt else set(found).intersection(owner.adopted if owner else ())
+    own = set(adopted)
+    for backup_id in set(found) - adopted:
+        with suppress(DamagedFile):  # Its origin is unknown then.
+            maker = read_deployment(target, backup_id)
+            if maker is None and claimant.has_made(target, backup_id):
+                adopted.add(backup_id)
+            if maker == claimant.id or backup_id in adopted:
+                own.add(backup_id)
+    if owner is None and found and found[-1] not in own:
+        raise _refusal(target, claimant, f"holds the backup {found[-1]}, which is not known to be from here")
+    return _Owner(claimant.id, claimant.region, sorted(adopted)), Holdings(sorted(own), sorted(set(found) - own))
+
+
+def _region_of(target: Target, owner: _Owner | None, found: list[str]) -> str | None:
+    if owner is not None:
+        return owner.region
+    for backup_id in reversed(found):
+        with suppress(DamagedFile):
+            return read_manifest(target, backup_id).region
+    return None
+
+
+def _read_owner(target: Target) -> _Owner | None:
+    """Return None if the file is missing or unreadable. The newest backup decides then."""
+    try:
+        fields = json.loads(read_file(target, OWNER_FILE))
+        if fields["format"] != _FORMAT:
+            raise BackupFailed(
+                f"{OWNER_FILE} in {target} has the format {fields['format']!r}, and this version reads format "
+                f"{_FORMAT}. Use the version of Anvil that wrote it, or another place."
+            )
+        return _Owner(str(fields["deployment"]), str(fields["region"]), list(fields["adopted"]))
+    except (DamagedFile, ValueError, KeyError, TypeError):
+        return None
+
+
+def _refusal(target: Target, claimant: Claimant, finding: str) -> ForeignPlaceError:
+    return ForeignPlaceError(
+        f"{target} {finding}. This is the deployment {claimant.id!r}, so give it a place of its own. If it replaces "
+        "the one that made those backups, as after a restore, run `anvil backup create` or `anvil backup schedule` "
+        "once with --adopt: the old backups then count towards --keep, and their maker can no longer write there."
+    )

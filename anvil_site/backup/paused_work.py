@@ -1,0 +1,48 @@
+"""Tells the operator what is paused after a restore, and how to resume it."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import dataclass
+
+from anvil_site.configuration.options import Options
+from control.models import BackupSchedule, Remote, Webhook
+from control.services.accounts.pausing import resume_command
+
+
+@dataclass(frozen=True, slots=True)
+class PausedWork:
+    """The command that resumes each, by its name."""
+
+    remotes: dict[str, str]
+    webhooks: dict[str, str]
+    schedules: dict[str, str]
+
+
+def paused_work(region: str) -> PausedWork:
+    """Return the paused remotes and webhooks, and the paused backup schedules of the region."""
+    remotes = Remote.objects.filter(paused=True).select_related("tenant")
+    webhooks = Webhook.objects.filter(paused=True).select_related("tenant")
+    schedules = BackupSchedule.objects.filter(paused=True, region__name=region)
+    return PausedWork(
+        {str(remote): resume_command(remote) for remote in remotes},
+        {str(webhook): resume_command(webhook) for webhook in webhooks},
+        {each.place: f"anvil backup schedule {shlex.quote(each.place)} --resume --adopt" for each in schedules},
+    )
+
+
+def advice(paused: PausedWork, options: Options) -> list[str]:
+    """Return the lines that say what to do next."""
+    commands = [*paused.remotes.values(), *paused.webhooks.values(), *paused.schedules.values()]
+    lines = []
+    if commands:
+        lines.append(
+            "These remotes, webhooks and backup schedules are paused, and their work waits. In a drill, leave them "
+            "paused. If this cluster replaces the original, make sure that the original is stopped, then run:"
+        )
+        lines += [f"  {command}" for command in commands]
+    if not paused.schedules:
+        lines.append("No backup is scheduled. Set a schedule with `anvil backup schedule PLACE`.")
+    if options.opensearch_url:
+        lines.append("OPENSEARCH_URL is set. If the original still runs, this cluster needs an OpenSearch of its own.")
+    return lines

@@ -1,0 +1,72 @@
+"""Verifies a backup and copies its missing or damaged content again from the cluster that owns the place."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from anvil_site.backup.alone import alone
+from anvil_site.backup.copying import copy_unusable
+from anvil_site.backup.deployment import Deployment
+from anvil_site.backup.manifest import Manifest, blob_file
+from anvil_site.backup.ownership import claim
+from anvil_site.backup.progress import Progress
+from anvil_site.backup.stored_blobs import StoredBlob, stored_blobs
+from anvil_site.backup.target import BackupFailed, Target
+from anvil_site.backup.verify import find_damage, verify_content, verify_metadata
+from anvil_site.configuration.options import Options
+from dataplane.leases.state import HeldLease
+from dataplane.metadata.redundancy.backup_rows import INSTANT, LEASE_NAME
+from dataplane.metadata.tasks.lease_rows import LeaseRows
+
+
+@dataclass(frozen=True, slots=True)
+class Repair:
+    repaired: int
+    problems: list[str]
+    """A sentence for each file that is still missing or damaged."""
+
+
+async def repair(options: Options, target: Target, manifest: Manifest, progress: Progress) -> Repair:
+    """Raise `BackupFailed`, `LeaseLostError`, `MetadataUnavailable`."""
+
+    async def work(leases: LeaseRows, lease: HeldLease) -> Repair:
+        await release_content(leases, lease)
+        await asyncio.to_thread(lambda: claim(target, Deployment.of(options)))
+        return await check_and_repair(options, target, manifest, progress)
+
+    return await alone(options, LEASE_NAME, work)
+
+
+async def hold_content(leases: LeaseRows, lease: HeldLease, before: str | None) -> None:
+    """Keep deleted blobs on the drives if they were created before that time, or all of them for None."""
+    if not await leases.save_cursor(lease.name, lease.holder, lease.token, {INSTANT: before}):
+        raise BackupFailed("the lease of the backup was lost: start it again")
+
+
+async def release_content(leases: LeaseRows, lease: HeldLease) -> None:
+    await hold_content(leases, lease, "-infinity")
+
+
+async def check_and_repair(
+    options: Options,
+    target: Target,
+    manifest: Manifest,
+    progress: Progress,
+    wanted: Callable[[StoredBlob], bool] = lambda _: True,
+) -> Repair:
+    """Read the metadata and the `wanted` blobs, then repair. The caller holds the lease and owns the place."""
+    problems = await asyncio.to_thread(lambda: list(verify_metadata(target, manifest, progress)))
+    if await asyncio.to_thread(find_damage, target, manifest.blobs):
+        return Repair(0, problems)
+    findings = verify_content(target, manifest, progress, wanted)
+    if not (found := await asyncio.to_thread(lambda: sum(1 for _ in findings))):
+        return Repair(0, problems)
+    written = Progress()
+    copied = await copy_unusable(options, target, stored_blobs(target, manifest.blobs), written)
+    for blob_ids, reason in ((copied.unreadable, "cannot read it either"), (copied.deleted, "no longer has it")):
+        problems += [f"{blob_file(each)} is missing or damaged, and the cluster {reason}" for each in blob_ids]
+    if (unmarked := found - written.blobs - len(copied.unreadable) - len(copied.deleted)) > 0:
+        problems.append(f"{unmarked:,} damaged files could not be marked for repair: `anvil backup verify` says why")
+    return Repair(written.blobs, problems)

@@ -1,0 +1,38 @@
+"""Reads the rows of a backup's table files without loading them into a database."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from anvil_site.backup.manifest import Manifest
+from anvil_site.backup.packed_files import lines, unpacked
+from anvil_site.backup.tables import unescaped
+from anvil_site.backup.target import FileSource
+from dataplane.crypto.envelope import Envelope
+
+Row = Mapping[str, str | None]
+"""The text of each column, or None for NULL."""
+
+
+class SavedTables:
+    """All methods raise `BackupFailed` if a file is damaged, at the latest after its last row."""
+
+    def __init__(self, source: FileSource, manifest: Manifest, envelope: Envelope) -> None:
+        self._source = source
+        self._files = {table["table"]: table for table in manifest.tables}
+        self._envelope = envelope
+
+    def columns(self, table: str) -> list[str]:
+        return list(self._files[table]["columns"])
+
+    def lines(self, table: str, **equal: str) -> Iterator[bytes]:
+        """Yield the rows in the format of COPY, without line ends. `equal` filters by the text of columns."""
+        wanted = [(self.columns(table).index(column), value) for column, value in equal.items()]
+        for line in lines(unpacked(self._source, self._files[table], self._envelope)):
+            if all(unescaped(line.split(b"\t", index + 1)[index]) == value for index, value in wanted):
+                yield line
+
+    def rows(self, table: str, **equal: str) -> Iterator[Row]:
+        columns = self.columns(table)
+        for line in self.lines(table, **equal):
+            yield dict(zip(columns, map(unescaped, line.split(b"\t")), strict=True))

@@ -1,0 +1,66 @@
+"""Compares a backup's list of blobs with the files of the place, and marks files that were found damaged.
+
+A mark is an empty file beside the damaged one. It lets `anvil backup verify`, which needs no cluster, tell the next
+backup what to copy again.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from anvil_site.backup.blob_files import EXTRA_BYTES
+from anvil_site.backup.manifest import BLOBS, File, blob_file
+from anvil_site.backup.packed_files import lines, unpacked
+from anvil_site.backup.target import Target, write_file
+
+DAMAGE_MARK: Final = ".damaged"
+_NAME: Final = re.compile(rf"{BLOBS}/[0-9a-f]{{6}}/([0-9a-f-]{{36}})(?:{re.escape(DAMAGE_MARK)})?")
+
+
+class StoredBlob(NamedTuple):
+    id: str
+    modified: float | None
+    """None if the file is missing."""
+    is_damaged: bool
+    """The file is marked, or has the wrong length."""
+
+    @property
+    def is_usable(self) -> bool:
+        return self.modified is not None and not self.is_damaged
+
+
+def blob_id_of(name: str) -> str | None:
+    """Return the blob that a content file or a mark belongs to, or None for any other file."""
+    found = _NAME.fullmatch(name)
+    return found[1] if found and name.startswith(blob_file(found[1])) else None
+
+
+def listed_blobs(target: Target, listed: File) -> Iterator[tuple[str, int]]:
+    """Yield the id and the content length of each blob of a backup, ordered by id."""
+    for line in lines(unpacked(target, listed, None)):
+        blob_id, size = line.decode().split("\t")
+        yield blob_id, int(size)
+
+
+def stored_blobs(target: Target, listed: File) -> Iterator[StoredBlob]:
+    """Yield the state of each listed blob's file. The list and the place are both read once, in order."""
+    entries = target.entries(BLOBS)
+    entry = next(entries, None)
+    for blob_id, size in listed_blobs(target, listed):
+        name, modified, is_damaged = blob_file(blob_id), None, False
+        while entry is not None and entry.name <= name + DAMAGE_MARK:
+            if entry.name == name:
+                modified, is_damaged = entry.modified, entry.size != size + EXTRA_BYTES
+            is_damaged |= entry.name == name + DAMAGE_MARK
+            entry = next(entries, None)
+        yield StoredBlob(blob_id, modified, is_damaged)
+
+
+def mark_damaged(target: Target, blob_id: str) -> None:
+    write_file(target, blob_file(blob_id) + DAMAGE_MARK, b"")
+
+
+def remove_mark(target: Target, blob_id: str) -> None:
+    target.remove(blob_file(blob_id) + DAMAGE_MARK)

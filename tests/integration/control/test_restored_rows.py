@@ -1,0 +1,34 @@
+"""Rows from the backup of an older version get the data migrations that they have missed."""
+
+from __future__ import annotations
+
+import json
+
+from anvil_site.backup.data_migrations import replay_data_migrations
+from anvil_site.backup.manifest import Manifest
+from anvil_site.backup.tables import DATABASES
+from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_site.databases.migration_state import expected_migrations
+from control.models import Bucket, BucketDocument, Region, Tenant
+
+
+def manifest_without(missed: str) -> Manifest:
+    applied = {
+        database: [f"{app}.{name}" for app, name in expected_migrations(alias) if name != missed]
+        for database, alias in DATABASES.items()
+    }
+    return Manifest("20260101T000000Z", "", "", "", {}, applied, {}, [], {})
+
+
+def test_an_old_logging_configuration_gets_the_id_of_its_target(region: Region, tenant: Tenant) -> None:
+    target = Bucket.objects.create(name="logs", tenant=Tenant.objects.create(name="other"), region=region)
+    source = Bucket.objects.create(name="photos", tenant=tenant, region=region)
+    BucketDocument.objects.create(bucket=source, kind="logging", text=json.dumps({"target_bucket": "logs"}))
+    recorded, old = source.documents.filter(kind="logging-target"), manifest_without("0022_logging_targets")
+
+    replay_data_migrations(manifest_without(""), [GLOBAL_ALIAS])
+    replay_data_migrations(old, [REGIONAL_ALIAS])
+    assert not recorded.exists()
+    for _ in range(2):
+        replay_data_migrations(old, [GLOBAL_ALIAS])
+    assert [document.name for document in recorded.all()] == [str(target.pk)]

@@ -1,0 +1,30 @@
+"""Which tenants `anvil smoke` removes as the remains of killed runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+from django.utils import timezone
+
+from anvil_site.smoke.trial import LEFT_BEHIND, ORIGIN, remove_all
+from control import deployment
+from control.deployment import Deployment, RegionalSide
+from control.models import Tenant
+from control.services.accounts import tenants
+from control.services.origin import Origin
+from dataplane.crypto.keys import KeyRing
+
+
+@pytest.fixture(autouse=True)
+def installed(key_ring: KeyRing, regional: RegionalSide, tenant: Tenant) -> Iterator[None]:
+    deployment.install(Deployment(key_ring, regional))
+    yield
+    deployment.install(None)
+
+
+def test_a_customer_with_a_similar_name_stays() -> None:
+    tenants.create("smoke-0123456789ab", origin=ORIGIN)
+    tenants.create("smoke-detectors", origin=Origin("user:alice"))
+    Tenant.objects.update(created_at=timezone.now() - 2 * LEFT_BEHIND)
+    assert remove_all("", "us-east-1", "smoke-of-this-run") == ["smoke-0123456789ab"]

@@ -1,0 +1,177 @@
+"""`anvil backup restore --bucket` writes into a cluster that is in use, and respects the rules of the bucket."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.integration.node.conftest import Node
+from tests.support.backup_places import flip
+from tests.support.first_app import app_of
+from tests.support.s3_node import App
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.slow
+
+CUSTOMER = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
+VERSIONED = {"VersioningConfiguration": {"Status": "Enabled"}}
+DAMAGED = b"d" * 300_000
+"""The largest content in the backup."""
+
+
+@dataclass(frozen=True)
+class Saved:
+    """A node, and one backup of the buckets that the tests use."""
+
+    node: Node
+    s3: Any
+    place: Path
+
+    def manage(self, *arguments: str) -> Any:
+        return json.loads(self.node.command(*arguments, "--format", "json").stdout)
+
+    def restore(self, bucket: str, *options: str, status: int = 0) -> tuple[Any, str]:
+        """Return the summary, if there is one, and the messages."""
+        arguments = ("backup_restore", str(self.place), "--bucket", bucket, *options, "--format", "json")
+        done = self.node.command(*arguments, check=False)
+        assert done.returncode == status, done.stderr
+        return json.loads(done.stdout or "null"), done.stderr
+
+    def versions(self, bucket: str) -> list[tuple[str, str, str, bool]]:
+        found = self.s3.list_object_versions(Bucket=bucket).get("Versions", [])
+        return [(each["Key"], each["VersionId"], each["ETag"], each["IsLatest"]) for each in found]
+
+    def empty(self, bucket: str) -> None:
+        for key, version_id, _, _ in self.versions(bucket):
+            self.s3.delete_object(Bucket=bucket, Key=key, VersionId=version_id)
+
+
+def fill(s3: Any) -> None:
+    for name in ("deleted", "reused", "tightened"):
+        s3.create_bucket(Bucket=name)
+    for number in range(40):
+        s3.put_object(Bucket="deleted", Key=f"old/{number}", Body=bytes([number]) * (70_000 if number % 8 else 7))
+    s3.put_bucket_versioning(Bucket="deleted", **VERSIONED)
+    s3.put_object(Bucket="deleted", Key="old/0", Body=b"a second version")
+    s3.put_object(Bucket="deleted", Key="secret", Body=b"secret", **CUSTOMER)
+    s3.put_object(Bucket="deleted", Key="kms", Body=b"kms", ServerSideEncryption="aws:kms")
+    upload = s3.create_multipart_upload(Bucket="deleted", Key="parts")["UploadId"]
+    part = s3.upload_part(Bucket="deleted", Key="parts", UploadId=upload, PartNumber=1, Body=b"p" * 100_000)
+    parts = {"Parts": [{"PartNumber": 1, "ETag": part["ETag"]}]}
+    s3.complete_multipart_upload(Bucket="deleted", Key="parts", UploadId=upload, MultipartUpload=parts)
+
+    s3.put_bucket_versioning(Bucket="reused", **VERSIONED)
+    s3.put_object(Bucket="reused", Key="plain", Body=b"plain")
+    s3.put_object(Bucket="reused", Key="damaged", Body=DAMAGED)
+    s3.put_object(Bucket="reused", Key="sealed", Body=b"outdated")
+    s3.put_object(Bucket="reused", Key="sealed", Body=b"secret", **CUSTOMER)
+
+    s3.put_object(Bucket="tightened", Key="public", Body=b"public", ACL="public-read")
+    s3.put_object(Bucket="tightened", Key="rewritten", Body=b"old")
+    s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    s3.put_object(Bucket="locked", Key="held", Body=b"held", ObjectLockLegalHoldStatus="ON")
+
+
+@pytest.fixture(scope="module")
+def saved(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Saved]:
+    folder = tmp_path_factory.mktemp("bucket-restore")
+    node = Node(folder / "data", {"WORKERS": "1", "DELETE_GRACE_SECONDS": "0"})
+    try:
+        node.wait_ready()
+        s3 = node.s3()
+        fill(s3)
+        node.command("tenants_create", "--name", "gone")
+        node.command("buckets_create", "--bucket", "of-gone", "--tenant-name", "gone")
+        node.command("backup_create", str(folder / "backups"))
+        yield Saved(node, s3, folder / "backups")
+    finally:
+        node.kill()
+
+
+def test_a_deleted_bucket_comes_back_with_its_versions(saved: Saved) -> None:
+    s3, before = saved.s3, saved.versions("deleted")
+    saved.empty("deleted")
+    s3.delete_bucket(Bucket="deleted")
+
+    assert saved.restore("deleted")[0]["keys"] == 43
+    wait_until(lambda: owner(saved).raw("HEAD", "/deleted").status == 200, "the node knows the bucket")
+    assert saved.versions("deleted") == before
+    assert s3.get_object(Bucket="deleted", Key="parts")["Body"].read() == b"p" * 100_000
+    assert s3.get_object(Bucket="deleted", Key="kms")["Body"].read() == b"kms"
+    assert s3.get_object(Bucket="deleted", Key="secret", **CUSTOMER)["Body"].read() == b"secret"
+    assert s3.get_bucket_versioning(Bucket="deleted")["Status"] == "Enabled"
+    assert saved.manage("verify", "--read")["totals"]["lost"] == 0
+    entries = saved.manage("audit_list", "--action", "backup.restore_bucket")
+    assert "deleted" in [entry["target"] for entry in entries]
+
+
+def owner(saved: Saved) -> App:
+    given = saved.node.credentials
+    return app_of(
+        saved.node, {"client_id": given["AWS_ACCESS_KEY_ID"], "client_secret": given["AWS_SECRET_ACCESS_KEY"]}
+    )
+
+
+def test_a_reused_name_is_not_the_same_bucket(saved: Saved) -> None:
+    s3 = saved.s3
+    saved.empty("reused")
+    s3.delete_bucket(Bucket="reused")
+    s3.create_bucket(Bucket="reused")
+    assert "--into reused" in saved.restore("reused", status=1)[1]
+    assert "need versioning" in saved.restore("reused", "--into", "reused", status=1)[1]
+    s3.put_bucket_versioning(Bucket="reused", **VERSIONED)
+    assert "are locked" in saved.restore("locked", "--into", "reused", status=1)[1]
+    assert saved.versions("reused") == []
+
+    file = max(saved.place.glob("blobs/*/*"), key=lambda each: each.stat().st_size)
+    wait_until(lambda: not any(saved.node.storage.glob(f"shards/**/{file.name}*")), "the deleted content is gone")
+    flip(file)
+    summary, said = saved.restore("reused", "--into", "reused", status=1)
+    assert (summary["keys"], summary["left_out"], [key for key, *_ in saved.versions("reused")]) == (1, 3, ["plain"])
+    for reason in ("SSE-C and SSE-KMS bind it", "the current version is left out", f"{file.name} has changed"):
+        assert reason in said
+
+
+def test_objects_never_go_to_another_tenant(saved: Saved) -> None:
+    assert "belongs to the tenant 'gone'" in saved.restore("locked", "--into", "of-gone", status=1)[1]
+    saved.manage("buckets_delete", "--bucket", "of-gone")
+    saved.manage("tenants_delete", "--name", "gone")
+    saved.manage("tenants_create", "--name", "gone")
+    assert "--allow-recreated-tenant" in saved.restore("of-gone", status=1)[1]
+    saved.restore("of-gone", "--allow-recreated-tenant")
+
+
+def test_rules_that_were_tightened_since_the_backup_hold(saved: Saved) -> None:
+    s3, named = saved.s3, {"Bucket": "tightened"}
+    s3.delete_object(**named, Key="public")
+    s3.put_object(**named, Key="rewritten", Body=b"new")
+    s3.put_public_access_block(**named, PublicAccessBlockConfiguration={"BlockPublicAcls": True})
+    rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms"}}
+    s3.put_bucket_encryption(**named, ServerSideEncryptionConfiguration={"Rules": [rule]})
+    assert "not encrypted with aws:kms" in saved.restore("tightened", status=1)[1]
+    saved.manage("buckets_set_quota", "--bucket", "tightened", "--objects", "1")
+    assert "The quota of the bucket" in saved.restore("tightened", "--ignore-new-defaults", status=1)[1]
+    saved.manage("buckets_set_quota", "--bucket", "tightened", "--objects", "2")
+
+    summary, _ = saved.restore("tightened", "--ignore-new-defaults")
+    assert (summary["keys"], summary["made_private"]) == (1, 1)
+    assert App(saved.node.description["api_url"], "").raw("GET", "/tightened/public").status == 403
+    assert [s3.get_object(**named, Key=key)["Body"].read() for key in ("public", "rewritten")] == [b"public", b"new"]
+    # The restored object counts towards the quota.
+    wait_until(lambda: owner(saved).raw("PUT", "/tightened/third", body=b"x").code == "QuotaExceeded", "it is full")
+
+
+def test_a_new_default_retention_is_neither_skipped_nor_added_unasked(saved: Saved) -> None:
+    s3 = saved.s3
+    s3.create_bucket(Bucket="retaining", ObjectLockEnabledForBucket=True)
+    rule = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Years": 7}}}
+    s3.put_object_lock_configuration(Bucket="retaining", ObjectLockConfiguration=rule)
+    assert "have no retention" in saved.restore("locked", "--into", "retaining", status=1)[1]
+    saved.restore("locked", "--into", "retaining", "--ignore-new-defaults")
+    head = s3.head_object(Bucket="retaining", Key="held")
+    assert (head["ObjectLockLegalHoldStatus"], head.get("ObjectLockMode")) == ("ON", None)

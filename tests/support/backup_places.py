@@ -1,0 +1,47 @@
+"""Builds backups without tables in a place, and damages their files."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Sequence
+from pathlib import Path
+from uuid import UUID
+
+from anvil_site.backup.manifest import Manifest, blob_file, folder_of, write_manifest
+from anvil_site.backup.packed_files import PackedFile
+from anvil_site.backup.target import Target, read_file, write_file
+
+
+def blob_id(number: int) -> str:
+    return str(UUID(int=number))
+
+
+def add_backup(
+    target: Target,
+    backup_id: str,
+    blobs: Sequence[int] = (),
+    *,
+    by: str | None = "ours",
+    unreadable: Sequence[int] = (),
+) -> Manifest:
+    """Write a backup of the numbered blobs. `by` is its deployment, or None for the files of an older version."""
+    listed = PackedFile(target, f"{folder_of(backup_id)}/blobs.gz", None)
+    for number in blobs:
+        listed.write(f"{blob_id(number)}\t1\n".encode())
+        if number not in unreadable:
+            data = UUID(int=number).bytes + b"x"
+            write_file(target, blob_file(blob_id(number)), data + hashlib.sha256(data).digest())
+    manifest = Manifest(backup_id, "", "here", "1", {}, {}, {}, [], listed.close(), list(map(blob_id, unreadable)))
+    write_manifest(target, manifest, by or "")
+    if by is None:
+        digests = f"{folder_of(backup_id)}/manifest.sha256"
+        write_file(target, digests, read_file(target, digests).splitlines(keepends=True)[0])
+        target.remove(f"{folder_of(backup_id)}/deployment")
+    return manifest
+
+
+def flip(file: Path) -> None:
+    """Change one bit in the middle of the file."""
+    data = bytearray(file.read_bytes())
+    data[len(data) // 2] ^= 1
+    file.write_bytes(data)
