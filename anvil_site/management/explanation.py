@@ -39,10 +39,11 @@ from dataplane.authz.bucket_schema import subject_of
 from dataplane.contracts import BucketRecord, DocumentKind, Principal
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.models import VectorBucketRow
-from s3gateway.authorization.condition_values import ConditionValues, Known
+from s3gateway.authorization.condition_values import ConditionValues, Known, request_values
 from s3gateway.authorization.relationships import PERMISSIONS, deciding, governs
 from s3gateway.http.client_address import origin_of
 from s3gateway.http.request import S3Request
+from s3gateway.settings import GatewaySettings
 from s3gateway.vectors.call import SERVICE, read_vector_policy
 
 
@@ -57,7 +58,7 @@ def explain(asked: AccessQuestion, *, accountless: str, region: str) -> Explanat
     if service == "s3":
         return _explain_s3(asked, principal, sources, region)
     request = S3Request("POST", b"/", b"", {}, client_host=asked.source_ip)
-    values = ConditionValues(request, principal, origin_of(request, ()), time.time())
+    values = request_values(request, principal, GatewaySettings(region=region), time.time())
     question = Question(principal, True, (asked.action,), asked.resource, values)
     if service == "relation":
         return _explain_relation(principal, question, sources)
@@ -87,7 +88,18 @@ def _explain_s3(asked: AccessQuestion, principal: Principal, sources: list[Sourc
 
     resource = f"{bucket_name}/{path}" if action.concerns_object else bucket_name
     known = Known(existing_tags={} if version is None else version.tags)
-    values = ConditionValues(sent, principal, origin_of(sent, ()), time.time(), known)
+    operation = "" if action.operation is None else action.operation.name
+    values = ConditionValues(
+        sent,
+        principal,
+        origin_of(sent, ()),
+        time.time(),
+        known,
+        GatewaySettings(region=region),
+        operation,
+        (action.name,),
+        bucket,
+    )
     own_tenant = bucket is None or bucket.tenant_id == principal.tenant_id
     question = Question(principal, own_tenant, (action.name,), resource, values)
     rights = [(action.right, resource)]

@@ -97,6 +97,13 @@ def headers_of_copy(request: messages.CopyObjectRequest) -> dict[str, str]:
     return found
 
 
+def headers_of_conditions(conditions: WriteConditions) -> dict[str, str]:
+    """Return the preconditions of a write as S3's headers, which is how policies see them."""
+    if conditions.if_none_match:
+        return {"if-none-match": "*"}
+    return {} if conditions.if_match is None else {"if-match": f'"{conditions.if_match}"'}
+
+
 def etag_of(etag: str, name: str) -> str:
     """Raises `InvalidArgument` for one that no object has."""
     if not etag.isascii() or (not etag.isalnum() and not etag.replace("-", "").isalnum()):

@@ -22,10 +22,9 @@ from dataplane.native.authorizer import Caller, Wanted, Watchable
 from s3gateway.access_logs.lines import is_change
 from s3gateway.accounting import Outcome
 from s3gateway.admission.inflight import Ending, Flight, Flights
-from s3gateway.authorization.condition_values import ConditionValues
+from s3gateway.authorization.condition_values import request_values
 from s3gateway.authorization.context import RequestContext
 from s3gateway.error_map import to_s3_error
-from s3gateway.http.client_address import origin_of
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
@@ -88,8 +87,7 @@ class NativeAuthorizer:
         request = S3Request(
             "POST", b"/", b"", caller.headers, client_host=caller.address, scheme=caller.scheme, http_version="2"
         )
-        origin = origin_of(request, self._services.settings.trusted_proxies)
-        return ConditionValues(request, caller.principal, origin, time.time())
+        return request_values(request, caller.principal, self._services.settings, time.time())
 
     async def allow(self, call: Call) -> None:
         """Up to the permission. One that names no object yet is decided when it does."""

@@ -9,8 +9,7 @@ from dataplane.metadata.vectors.values import Metric
 from dataplane.search.hybrid import HybridSearch
 from dataplane.search.query import Near
 from dataplane.search.searches import Searches
-from s3gateway.authorization.condition_values import ConditionValues
-from s3gateway.http.client_address import origin_of
+from s3gateway.authorization.condition_values import request_values
 from s3gateway.http.errors import not_implemented
 from s3gateway.operations.call import Call
 from s3gateway.vectors.call import SERVICE, VectorCall
@@ -24,9 +23,7 @@ async def hybrid_search(call: Call, near: Near, searches: Searches) -> HybridSea
         raise not_implemented("a search near to a vector")
     if principal is None:
         raise AccessDenied("Nobody has signed the request, and vector indexes are never public")
-    values = ConditionValues(
-        call.request, principal, origin_of(call.request, call.settings.trusted_proxies), time.time()
-    )
+    values = request_values(call.request, principal, call.settings, time.time())
     named = Parameters({"vectorBucketName": near.vector_bucket, "indexName": near.index})
     index = await VectorCall(f"{SERVICE}:QueryVectors", named, principal, values, call.settings.region, vectors).index()
     may_be_zero = index.metric is not Metric.COSINE

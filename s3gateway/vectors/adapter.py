@@ -25,9 +25,8 @@ from dataplane.tenant_limits import Quota, Quotas
 from s3gateway.admission.inflight import Flight
 from s3gateway.admission.whole_body import read_whole
 from s3gateway.auth.authenticate import Authenticator
-from s3gateway.authorization.condition_values import ConditionValues
+from s3gateway.authorization.condition_values import request_values
 from s3gateway.authorization.context import RequestContext
-from s3gateway.http.client_address import origin_of
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
@@ -114,7 +113,7 @@ class VectorAdapter:
             raise InvalidCredential("")
         context.principal = principal
         flight.belongs_to(principal.tenant_id, principal.tenant_name, principal.rates)
-        values = ConditionValues(request, principal, origin_of(request, self._settings.trusted_proxies), now_seconds)
+        values = request_values(request, principal, self._settings, now_seconds)
         parameters = Parameters({**await _parse(body), **_in_address(request)})
         region, require_room = self._settings.region, partial(self._require_room, principal)
         call = VectorCall(f"{SERVICE}:{name}", parameters, principal, values, region, self._store, require_room)

@@ -13,7 +13,7 @@ from typing import Final
 
 from dataplane.access.decide import decide_resource
 from dataplane.access.policy.document import DENIES_ALL, Policy
-from dataplane.access.policy.identity import parse_service_policy
+from dataplane.access.policy.identity import parse_service_policy, warned
 from dataplane.access.policy.patterns import Values
 from dataplane.access.policy.principals import caller_arn
 from dataplane.contracts import Principal
@@ -119,6 +119,6 @@ class VectorCall:
 def read_vector_policy(policy: str) -> Policy:
     """One that an older version cannot read denies everything."""
     try:
-        return parse_service_policy(policy, SERVICE)
+        return warned(parse_service_policy(policy, SERVICE, stored=True))
     except MalformedPolicy:
         return DENIES_ALL

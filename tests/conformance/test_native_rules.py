@@ -247,3 +247,29 @@ def test_iam_policies_govern_relationships(s3_node: S3Node, channel: grpc.Channe
     request = authzed.ReadRelationshipsRequest(relationship_filter={"resource_type": "folder"})
     assert error_of(lambda: list(read(request, metadata=metadata))) == ("" if allowed else "AccessDenied")
     assert is_admitted_by_authzen(app, **{"anvil-client-address": "10.0.0.1"}) is allowed
+
+
+def test_policies_see_the_preconditions_of_a_call(s3_node: S3Node, owner: Native, bucket: str) -> None:
+    hold_policy(
+        s3_node,
+        bucket,
+        statement(bucket, "s3:PutObject", Effect="Deny", Condition={"Null": {"s3:if-none-match": "true"}}),
+        statement(bucket, "s3:DeleteObject", Effect="Deny", Condition={"Null": {"s3:if-match": "true"}}),
+        statement(bucket, "s3:*", Effect="Deny", Condition={"StringNotEquals": {"s3:authType": "REST-HEADER"}}),
+    )
+
+    def put(**conditions: Any) -> Any:
+        header = objects_pb2.PutObjectHeader(bucket=bucket, key="k", conditions=conditions)
+        return owner.PutObject(iter([objects_pb2.PutObjectRequest(header=header, data=b"x", last=True)]))
+
+    assert error_of(put) == "AccessDenied"
+    etag = put(absent=True).etag
+    copy = {"bucket": bucket, "key": "copy", "source_bucket": bucket, "source_key": "k"}
+    assert error_of(owner.CopyObject, objects_pb2.CopyObjectRequest(**copy)) == "AccessDenied"
+    owner.CopyObject(objects_pb2.CopyObjectRequest(**copy, conditions={"absent": True}))
+    upload = owner.begin(bucket, "parts")
+    parts = [{"number": 1, "etag": owner.part(upload)}]
+    assert error_of(owner.CompleteUpload, uploads_pb2.CompleteUploadRequest(**upload, parts=parts)) == "AccessDenied"
+    owner.CompleteUpload(uploads_pb2.CompleteUploadRequest(**upload, parts=parts, if_absent=True))
+    assert error_of(owner.DeleteObject, objects_pb2.DeleteObjectRequest(bucket=bucket, key="k")) == "AccessDenied"
+    owner.DeleteObject(objects_pb2.DeleteObjectRequest(bucket=bucket, key="k", conditions={"etag": etag}))

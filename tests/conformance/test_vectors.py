@@ -216,8 +216,10 @@ def test_a_policy_of_the_bucket_allows_and_denies(s3_node: S3Node, vectors: Any,
     assert refusal(reader.list_vectors, **index) == (403, "AccessDeniedException")
     vectors.delete_vector_bucket_policy(vectorBucketName=bucket)
     assert refusal(reader.get_vectors, **index, keys=["a"]) == (403, "AccessDeniedException")
-    wrong = {"vectorBucketName": bucket, "policy": document(allow("s3:GetObject"))}
-    assert refusal(vectors.put_vector_bucket_policy, **wrong) == (400, "ValidationException")
+    unsupported = allow("s3vectors:*", Principal="*", Condition={"StringEquals": {"s3vectors:sseType": "AES256"}})
+    for wrong in (document(allow("s3:GetObject")), document(unsupported)):
+        refused = refusal(vectors.put_vector_bucket_policy, vectorBucketName=bucket, policy=wrong)
+        assert refused == (400, "ValidationException")
 
 
 def test_a_name_is_free_at_once_and_empty(vectors: Any, index: dict[str, str]) -> None:

@@ -88,7 +88,7 @@ def parse_identity_policy(text: str, *, stored: bool = False) -> Policy:
     return Policy(statements, is_public=False)
 
 
-def parse_service_policy(text: str, service: str, *, stored: bool = True) -> Policy:
+def parse_service_policy(text: str, service: str, *, stored: bool = False) -> Policy:
     """Of a resource of another service than S3 (`s3vectors`), which its own tenant's callers are judged by.
 
     Raises as `parse_identity_policy` does.

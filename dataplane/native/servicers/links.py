@@ -40,10 +40,11 @@ class LinkServicer(links_pb2_grpc.LinkServiceServicer):
         name = quote(request.target_key, safe="/")
         if request.target_version_id:
             name += f"?versionId={quote(request.target_version_id, safe='')}"
-        link = Wanted(caller, "PutObject", request.bucket, request.key, headers={f"x-amz-meta-{LINK}": name})
+        conditions = WriteConditions(if_none_match=request.if_absent)
+        headers = {f"x-amz-meta-{LINK}": name, **values.headers_of_conditions(conditions)}
+        link = Wanted(caller, "PutObject", request.bucket, request.key, headers=headers)
         async with self._authorizer.admit(link) as admitted:
             attributes = await admitted.new_attributes()
-            conditions = WriteConditions(if_none_match=request.if_absent)
             made = await self._objects.put(admitted.bucket, request.key, WholeBody(b""), attributes, conditions)
             change = await change_of(admitted)
         response = messages.CreateLinkResponse(version_id=values.id_of(made.version_id), change=change)

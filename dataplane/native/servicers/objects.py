@@ -44,7 +44,8 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
         values.require_key(header.key)
         token = values.token_of(header)
         guards = values.guards_of(header.conditions, token)
-        wanted = Wanted(caller, "PutObject", header.bucket, header.key, headers=values.headers_of_put(header))
+        headers = values.headers_of_put(header) | values.headers_of_conditions(guards)
+        wanted = Wanted(caller, "PutObject", header.bucket, header.key, headers=headers)
         async with self._authorizer.admit(wanted) as admitted:
             body = MessageBody(first, requests, admitted)
             attributes = await admitted.new_attributes(body.length)
@@ -62,7 +63,8 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
         values.require_key(request.key)
         values.require_key(request.source_key)
         guards = values.guards_of(request.conditions)
-        wanted = Wanted(caller, "CopyObject", request.bucket, request.key, headers=values.headers_of_copy(request))
+        headers = values.headers_of_copy(request) | values.headers_of_conditions(guards)
+        wanted = Wanted(caller, "CopyObject", request.bucket, request.key, headers=headers)
         async with self._authorizer.admit(wanted) as admitted:
             source_bucket, source, attributes = await admitted.plan_copy()
             result = await self._objects.copy(source_bucket, source, admitted.bucket, request.key, attributes, guards)
@@ -76,7 +78,7 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
             raise InvalidArgument("conditions.absent", True, "what is absent cannot be deleted")
         query = values.query_of(request.version_id)
         async with self._authorizer.admit(
-            Wanted(caller, "DeleteObject", request.bucket, request.key, query=query)
+            Wanted(caller, "DeleteObject", request.bucket, request.key, query, values.headers_of_conditions(guards))
         ) as admitted:
             item = DeleteItem(request.key, values.version_of(request.version_id), guards)
             [outcome] = await self._objects.delete(admitted.bucket, [item])

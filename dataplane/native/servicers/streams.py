@@ -96,9 +96,8 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
         """Who may write the first record: each one is asked for again."""
         values.require_key(request.stream)
         caller = await self._callers.caller(context)
-        first = Wanted(
-            caller, "PutObject", request.bucket, record_key(request.stream, START), logged_as="REST.POST.STREAM"
-        )
+        key, headers = record_key(request.stream, START), values.headers_of_conditions(Guards(if_none_match=True))
+        first = Wanted(caller, "PutObject", request.bucket, key, headers=headers, logged_as="REST.POST.STREAM")
         return caller, await self._authorizer.check(first)
 
     async def _append(self, caller: Caller, bucket: BucketRecord, stream: str, data: bytes, guards: Guards) -> Place:
@@ -111,8 +110,9 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
             if data:
                 require_space(stream, place, len(data))
             key = record_key(stream, place)
+            wanted = Wanted(caller, "PutObject", bucket.name, key, headers=values.headers_of_conditions(guards))
             try:
-                async with self._authorizer.admit(Wanted(caller, "PutObject", bucket.name, key)) as admitted:
+                async with self._authorizer.admit(wanted) as admitted:
                     await admitted.received(len(data))
                     attributes = await admitted.new_attributes()
                     await self._objects.put(bucket, key, WholeBody(data), attributes, guards)

@@ -67,7 +67,10 @@ class UploadServicer(uploads_pb2_grpc.UploadServiceServicer):
         fence = values.fence_of(request.fence) if request.HasField("fence") else None
         conditions = Guards(if_match=etag, if_none_match=request.if_absent, fence=fence)
         parts = [CompletedPart(part.number, values.etag_of(part.etag, "parts.etag")) for part in request.parts]
-        async with self._authorizer.admit(await self._wanted(context, "CompleteMultipartUpload", request)) as admitted:
+        wanted = await self._wanted(
+            context, "CompleteMultipartUpload", request, values.headers_of_conditions(conditions)
+        )
+        async with self._authorizer.admit(wanted) as admitted:
             _, seal = await admitted.open_upload(request.upload_id)
             try:
                 result = await self._objects.complete_upload(
