@@ -49,7 +49,7 @@ class Explanation:
     decision: Decision
     voices: tuple[Voice, ...]
     note: str = ""
-    """What could not be taken into account, as a sentence."""
+    """What else the reader must know, as a sentence."""
 
     @property
     def deciding(self) -> list[Voice]:

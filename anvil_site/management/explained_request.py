@@ -84,9 +84,12 @@ class ExplainedRequest:
         path: str,
         *,
         ip: str,
+        region: str,
     ) -> None:
         self._action = action
-        self._rows = _Rows(bucket, path if action.concerns_object else "")
+        self._rows = _Rows(bucket, path if action.concerns_object else "", region)
+        self.is_partial = False
+        """Whether a listing shows only what relationships share. Known after `decide`."""
         query = {"prefix": path} if path and not action.concerns_object else {}
         if action.names_version:
             query["versionId"] = (self.version and self.version.version_id) or "null"
@@ -136,6 +139,7 @@ class ExplainedRequest:
     async def _pass_stages(self, authorization: Authorization, operation: Operation) -> None:
         await authorization.before_look_up()
         if authorization.visible is not None:
+            self.is_partial = True
             authorization.decision = Decision(True, Reason.RELATED)
         if operation.tags_in_body:
             await authorization.with_tags({})
@@ -146,9 +150,8 @@ class ExplainedRequest:
 class _Rows:
     """The parts of the directory, the engine and the relationships that `Authorization` reads, without caches."""
 
-    settings = GatewaySettings()
-
-    def __init__(self, bucket: BucketRecord | None, key: str) -> None:
+    def __init__(self, bucket: BucketRecord | None, key: str, region: str) -> None:
+        self.settings = GatewaySettings(region=region)
         self.directory = self.objects = self.permissions = self
         kinds = (DocumentKind.POLICY, DocumentKind.ACL, DocumentKind.PUBLIC_ACCESS_BLOCK, DocumentKind.OWNERSHIP)
         self.documents = {} if bucket is None else {kind: bucket_documents.get(bucket.id, kind) for kind in kinds}
@@ -176,7 +179,7 @@ class _Rows:
 
 def _current_version(bucket: BucketRecord, key: str) -> ObjectVersion | None:
     rows = ObjectVersionRow.objects.filter(bucket_id=bucket.id, key=key, is_current=True, delete_marker=False)
-    row = rows.only("version_id", "size", "etag", "created", "tags", "owner", "acl").first()
+    row = rows.only("version_id", "size", "etag", "created", "user_metadata", "tags", "owner", "acl").first()
     if row is None:
         return None
     return ObjectVersion(
@@ -186,6 +189,7 @@ def _current_version(bucket: BucketRecord, key: str) -> ObjectVersion | None:
         row.size,
         row.etag,
         row.created,
+        user_metadata=row.user_metadata or {},
         tags=row.tags or {},
         owner=row.owner or "",
         acl=row.acl or "",

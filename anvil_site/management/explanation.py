@@ -43,6 +43,7 @@ from s3gateway.authorization.condition_values import ConditionValues, Known, req
 from s3gateway.authorization.relationships import PERMISSIONS, deciding, governs
 from s3gateway.http.client_address import origin_of
 from s3gateway.http.request import S3Request
+from s3gateway.operations.links import LINK, is_link
 from s3gateway.settings import GatewaySettings
 from s3gateway.vectors.call import SERVICE, read_vector_policy
 
@@ -83,7 +84,7 @@ def _explain_s3(asked: AccessQuestion, principal: Principal, sources: list[Sourc
     action = s3_action(asked.action)
     bucket_name, _, path = asked.resource.removeprefix(ARN_PREFIX).partition("/")
     bucket = load_bucket(asked.bucket) if asked.bucket else None
-    request = ExplainedRequest(principal, action, bucket_name, bucket, path, ip=asked.source_ip)
+    request = ExplainedRequest(principal, action, bucket_name, bucket, path, ip=asked.source_ip, region=region)
     decision, version, sent = request.decide(), request.version, request.context.request
 
     resource = f"{bucket_name}/{path}" if action.concerns_object else bucket_name
@@ -110,7 +111,7 @@ def _explain_s3(asked: AccessQuestion, principal: Principal, sources: list[Sourc
     voices = [*grants, *_of_policies(sources, question), *_of_bucket(request, question, decision), *related]
     if decision.reason is Reason.GRANTED and related and not grants:  # The gateway treats a relationship as a grant.
         decision = replace(decision, reason=Reason.RELATED)
-    return Explanation(decision, tuple(dict.fromkeys(voices)), _note(action, bucket, region))
+    return Explanation(decision, tuple(dict.fromkeys(voices)), _note(request, action, region))
 
 
 def _of_bucket(request: ExplainedRequest, question: Question, decision: Decision) -> Iterator[Voice]:
@@ -124,7 +125,12 @@ def _of_bucket(request: ExplainedRequest, question: Question, decision: Decision
         yield Voice("ACL of the object", owner, "Allow" if decision.allowed else "Deny")
 
 
-def _note(action: S3Action, bucket: BucketRecord | None, region: str) -> str:
+def _note(request: ExplainedRequest, action: S3Action, region: str) -> str:
+    bucket, version = request.context.bucket, request.version
+    if request.is_partial:
+        return "The listing shows only the folders and objects that relationships share."
+    if version is not None and is_link(version) and action.name in ("s3:GetObject", "s3:GetObjectVersion"):
+        return f"The object is a link. A read also needs access to its target, {version.user_metadata[LINK]}."
     if bucket is None or bucket.region == region or not action.concerns_object:
         return ""
     return f"The object's owner, ACL and tags were not checked. To include them, ask a node of {bucket.region}."

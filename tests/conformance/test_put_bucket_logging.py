@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Callable
 from typing import Any
@@ -148,3 +149,15 @@ def test_malformed_documents(s3_node: S3Node, bucket: str, inside: str) -> None:
     document = f"<BucketLoggingStatus><LoggingEnabled>{inside}</LoggingEnabled></BucketLoggingStatus>"
     reply = s3_node.main.raw("PUT", f"/{bucket}", "logging", body=document.encode())
     assert (reply.status, reply.code) == (400, "MalformedXML")
+
+
+def test_a_deny_of_the_target_wins_over_its_acl(
+    s3_node: S3Node, s3: Any, bucket: str, new_bucket: Callable[..., str]
+) -> None:
+    target = new_bucket(ACL="log-delivery-write")
+    s3.put_bucket_logging(Bucket=bucket, BucketLoggingStatus=on(target))
+    wait_until(lambda: s3_node.main.raw("POST", f"/{bucket}", "logging").status == 200, "the ACL lets logs in")
+    service = {"Service": "logging.s3.amazonaws.com"}
+    deny = {"Effect": "Deny", "Principal": service, "Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{target}/*"}
+    s3.put_bucket_policy(Bucket=target, Policy=json.dumps({"Version": "2012-10-17", "Statement": [deny]}))
+    wait_until(lambda: s3_node.main.raw("POST", f"/{bucket}", "logging").code == "AccessDenied", "the Deny applies")

@@ -120,3 +120,7 @@ def test_the_explanation_names_the_relationship(photos: Bucket, issued: IssuedCr
         "who_speaks_of_it": ["Allow: relationship, folder:photos/2026#read@user:uploader"],
     }
     assert not run("policies_explain", *asked, "photos/2025/a.jpg")[0]["allowed"]
+    listing = run(
+        "policies_explain", "--client-id", issued.access_key, "--action", "s3:ListBucket", "--resource", "photos"
+    )[0]
+    assert (listing["allowed"], "shows only" in listing["note"]) == (True, True)
