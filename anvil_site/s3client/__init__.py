@@ -10,7 +10,7 @@ from typing import Final
 COMMANDS: Final = {
     "ls": "list buckets, or what is in one",
     "cp": "copy files to a store, from it, or inside it",
-    "mv": "copy, then remove the source",
+    "mv": "copy, verify the copy, then remove the source",
     "sync": "copy what is new or newer below a folder",
     "rm": "remove objects",
     "cat": "print objects",

@@ -35,12 +35,12 @@ def parser() -> argparse.ArgumentParser:
         own[name].add_argument("-r", "--recursive", action="store_true", help="what is in the source, a folder")
     own["sync"].add_argument("source", help=f"a folder, {_PLACE}")
     own["sync"].add_argument("target", help="the same")
-    own["sync"].add_argument("--delete", action="store_true", help="also remove what only the target has")
+    own["sync"].add_argument("--delete", action="store_true", help="then remove what only the target has")
     own["sync"].add_argument("--checksum", action="store_true", help="compare contents instead of size and time")
     own["diff"].add_argument("--checksum", action="store_true", help="compare contents, not only names and sizes")
     own["rm"].add_argument("places", nargs="+", metavar="place", help=_PLACE)
     own["rm"].add_argument("-r", "--recursive", action="store_true", help="everything below")
-    own["rm"].add_argument("--force", action="store_true", help="with -r: also where that is a whole bucket")
+    own["rm"].add_argument("--force", action="store_true", help="with -r: allow a whole bucket without --include")
     own["cat"].add_argument("places", nargs="+", metavar="place", help=_PLACE)
     own["du"].add_argument("places", nargs="+", metavar="place", help="s3://BUCKET/PREFIX")
     own["find"].add_argument("place", help="s3://BUCKET/PREFIX")
@@ -75,7 +75,7 @@ def _add_shared(own: dict[str, argparse.ArgumentParser]) -> None:
                 dest="rules",
                 action=_AddRule,
                 metavar="PATTERN",
-                help="names below the source, as '*.jpg'; the last that fits decides",
+                help="files or folders below the source, such as '*.jpg' or 'site/uploads'; the last match decides",
             )
     for name in ("cp", "mv", "sync", "rm"):
         own[name].add_argument("--dry-run", action="store_true", help="print what would be done")
@@ -83,6 +83,7 @@ def _add_shared(own: dict[str, argparse.ArgumentParser]) -> None:
         own[name].add_argument("--jobs", type=_jobs, default=8, metavar="N", help="transfers at a time; default: 8")
     for name in ("cp", "mv", "sync"):
         own[name].add_argument("--content-type", type=_media_type, metavar="TYPE", help="default: by the file's name")
+        own[name].add_argument("--no-tags", action="store_true", help="copy objects without their tags")
 
 
 def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import hashlib
 import zlib
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -43,6 +44,27 @@ CRC32: Final = Algorithm("x-amz-checksum-crc32", 4, zlib.crc32)
 def for_uploads(size: int) -> Algorithm:
     """CRC-32, which most stores know."""
     return known()[0] if size >= _LARGE_BYTES else CRC32
+
+
+def md5(blocks: Iterable[bytes]) -> bytes:
+    digest = hashlib.md5(usedforsecurity=False)
+    for block in blocks:
+        digest.update(block)
+    return digest.digest()
+
+
+def content_md5(blocks: Iterable[bytes]) -> str:
+    """Return the value of the header Content-MD5."""
+    return base64.b64encode(md5(blocks)).decode()
+
+
+def multipart_etag(part_etags: Iterable[str]) -> str:
+    """Return the ETag that S3 gives an object made of these parts, or an empty string if they are not MD5s."""
+    try:
+        digests = [bytes.fromhex(etag.strip('"')) for etag in part_etags]
+    except ValueError:
+        return ""
+    return f"{md5(digests).hex()}-{len(digests)}"
 
 
 def is_named(headers: Iterable[str]) -> bool:

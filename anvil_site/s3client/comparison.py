@@ -1,6 +1,6 @@
 """Two trees side by side, for `sync` and `diff`. Pure.
 
-Both come in the order of their names' code points, which is that of S3: neither has to fit into memory.
+Both must be sorted by the code points of their names, as a `Spool` is.
 """
 
 from __future__ import annotations
@@ -16,6 +16,13 @@ class Entry:
     size: int
     modified: float
     etag: str = ""
+    """For a file, a text that changes when the file does."""
+    may_be_link: bool = False
+    """True for a symbolic link, and for an empty object, which is how Anvil lists a link."""
+
+    @property
+    def is_folder_marker(self) -> bool:
+        return not self.size and self.name.endswith("/")
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,3 +57,7 @@ def pairs(sources: Iterable[Entry], targets: Iterable[Entry]) -> Iterator[Pair]:
 def is_newer(source: Entry, target: Entry) -> bool:
     """Or of another size. In whole seconds: stores and file systems cut the rest off in different ways."""
     return source.size != target.size or int(source.modified) > int(target.modified)
+
+
+def is_same_second(source: Entry, target: Entry) -> bool:
+    return int(source.modified) == int(target.modified)

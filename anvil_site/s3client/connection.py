@@ -1,15 +1,15 @@
-"""Requests to one endpoint: signed, on connections that each thread keeps, repeated where that may help.
+"""Requests to one endpoint: signed, sent on connections that each thread keeps, redirected and retried.
 
-Must not know: buckets, keys, what documents mean.
+Must not know: keys, what documents mean.
 """
 
 from __future__ import annotations
 
 import hashlib
 import http.client
-import os
-import random
+import re
 import select
+import ssl
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -21,29 +21,35 @@ from urllib.parse import urlsplit
 
 from anvil_site.s3client.endpoints import Endpoint
 from anvil_site.s3client.failures import CommandFailed, Hopeless, NotThere, Refused, RefusedAlways
+from anvil_site.s3client.routes import SILENCE_SECONDS, Route, Router
 from anvil_site.s3client.wire import Answer, request_head
-from dataplane.crypto.request_signing import UNSIGNED_PAYLOAD, encoded_path, encoded_query, signed_headers
+from dataplane.crypto.request_signing import (
+    UNSIGNED_PAYLOAD,
+    encoded_path,
+    encoded_query,
+    presigned_query,
+    signed_headers,
+)
 
 Body = bytes | Callable[[], Iterable[bytes]]
-"""What is sent; a function makes it anew for each attempt."""
+"""A request body. A function produces it again for each attempt."""
 
-BLOCK_BYTES: Final = 1 << 20
 _WITH_HEAD_BYTES: Final = 32 << 10
-"""A body of this size is sent in one piece with the headers, and wakes the store once."""
-_ATTEMPTS: Final = 5
-_FIRST_PAUSE_SECONDS: Final = 0.2
-SILENCE_SECONDS: Final = 60.0
-_AGAIN: Final = frozenset((429, 500, 502, 503, 504))
+"""A body up to this size is sent in one piece with the headers, so that it wakes the store once."""
 _LARGEST_DOCUMENT_BYTES: Final = 64 << 20
-_OF_NOTHING: Final = hashlib.sha256().hexdigest()
-_ALWAYS: Final = {
+_EMPTY_SHA256: Final = hashlib.sha256().hexdigest()
+_FATAL_CODES: Final = {
     "InvalidAccessKeyId": "",
     "NoSuchBucket": " `anvil mb` makes one.",
     "RequestTimeTooSkewed": " Set this machine's clock.",
     "SignatureDoesNotMatch": "",
 }
-"""Codes that no other request would be spared, and what to do."""
-_OF_KEYS: Final = frozenset(("ExpiredToken", "InvalidAccessKeyId", "InvalidToken", "SignatureDoesNotMatch"))
+"""Error codes that every other request would get too, with advice."""
+_CREDENTIAL_CODES: Final = frozenset(("ExpiredToken", "InvalidAccessKeyId", "InvalidToken", "SignatureDoesNotMatch"))
+_REDIRECT_STATUSES: Final = frozenset((301, 302, 307, 400))
+_REGION: Final = re.compile(r"[A-Za-z0-9_-]{1,63}")
+_ERROR_DOCUMENT: Final = re.compile(rb"\s*(?:<\?xml[^>]*>\s*)?<Error[\s>]")
+_STATUS_OF_LATE_ERROR: Final = {"InternalError": 500, "ServiceUnavailable": 503, "SlowDown": 503, "NoSuchUpload": 404}
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +65,7 @@ class Reply:
 @dataclass(frozen=True, slots=True)
 class _Call:
     method: str
+    route: Route
     path: str
     query: str
     headers: Mapping[str, str]
@@ -66,17 +73,19 @@ class _Call:
     length: int
 
 
-class _OfThread(threading.local):
+class _ThreadState(threading.local):
     def __init__(self) -> None:
         self.opened: http.client.HTTPConnection | None = None
+        self.host = ""
+        """The host that `opened` leads to."""
         self.reply: http.client.HTTPResponse | None = None
         self.asked: tuple[_Call, http.client.HTTPConnection] | None = None
-        """A request that was sent ahead, and where its answer is."""
-        self.spare: list[http.client.HTTPConnection] = []
+        """A request that was sent ahead, and the connection that has its reply."""
+        self.idle: dict[str, list[http.client.HTTPConnection]] = {}
 
 
 class Connection:
-    """May be used by many threads."""
+    """Safe to share between threads. It signs with the endpoint's credential and never searches for another."""
 
     def __init__(self, endpoint: Endpoint) -> None:
         self.endpoint = endpoint
@@ -84,8 +93,9 @@ class Connection:
         self.is_secure = address.scheme == "https"
         self.host = address.netloc
         self.base = address.path.rstrip("/")
-        self._proxy = _proxy(address.scheme, self.host)
-        self._of_thread = _OfThread()
+        self._router = Router(endpoint)
+        self._thread = _ThreadState()
+        self._all: set[http.client.HTTPConnection] = set()
 
     def ask(
         self,
@@ -98,32 +108,38 @@ class Connection:
         size: int | None = None,
         receive: Callable[[http.client.HTTPResponse], None] | None = None,
     ) -> Reply:
-        """`path` is `/bucket/key`, as people write it. `size`: of a body that is a function. `receive` takes the body
-        of a good answer, and starts anew when it is called again. Raises `Refused` and `CommandFailed`."""
-        call = self._call(method, path, (query or {}).items(), headers or {}, body=body, size=size)
-        for attempt in range(1, _ATTEMPTS + 1):
+        """Send a request for `path`, which is `/bucket/key` without encoding. Raises `Refused` and `CommandFailed`.
+
+        `size` is the length of a body that is a function. `receive` consumes the body of a successful reply, and must
+        start over when it is called again.
+        """
+        attempt, is_redirected = 1, False
+        while True:
+            call = self._call(method, path, (query or {}).items(), headers or {}, body=body, size=size)
             try:
                 return self._once(call, receive)
             except (OSError, http.client.HTTPException) as error:
                 self.close()
-                if attempt == _ATTEMPTS:
-                    reason = str(error) or type(error).__name__
-                    raise Hopeless(f"{self.endpoint.url} does not answer: {reason}") from error
+                is_untrusted = isinstance(error, ssl.SSLCertVerificationError)
+                if is_untrusted or (delay := self._retry_delay(error, attempt)) is None:
+                    raise self._unreachable(call.route, error) from error
             except Refused as error:
-                may_pass = error.http_status in _AGAIN or error.code == "RequestTimeout"
-                if not may_pass or attempt == _ATTEMPTS:
+                if not is_redirected and self._follows_redirect(path, call.route, error):
+                    is_redirected = True
+                    continue
+                if error.http_status == 404 or (delay := self._retry_delay(error, attempt)) is None:
                     raise
-            except BaseException:  # of who gives the body or takes the answer, which is on its way yet
+            except BaseException:  # from `body` or `receive`, in the middle of the exchange
                 self.close()
                 raise
-            time.sleep(_FIRST_PAUSE_SECONDS * 2 ** (attempt - 1) * random.uniform(0.5, 1))  # noqa: S311 - no secret
-        raise AssertionError("the last attempt returns or raises")
+            time.sleep(delay)
+            attempt += 1
 
     def ask_ahead(self, path: str, headers: Mapping[str, str]) -> AbstractContextManager[None]:
-        """Sends a GET on a connection of its own. Within the result, this thread's `ask` of the same takes that answer.
-        Nothing fails here: `ask` then begins anew."""
-        call, spare = self._call("GET", path, (), headers), self._of_thread.spare
-        opened = spare.pop() if spare else self._new()
+        """Send a GET on a connection of its own. Inside the returned context, an identical `ask` by this thread takes
+        that reply. If sending fails here, `ask` sends the request again."""
+        call = self._call("GET", path, (), headers)
+        opened = self._idle_or_new(call.route)
         try:
             self._write(opened, call)
         except (OSError, http.client.HTTPException, CommandFailed):
@@ -131,8 +147,54 @@ class Connection:
         return self._answered(call, opened)
 
     @contextmanager
+    def stream(
+        self, path: str, query: Iterable[tuple[str, str]], headers: Mapping[str, str]
+    ) -> Iterator[http.client.HTTPResponse]:
+        """Send one GET without retries, and yield its unread reply, whatever the status."""
+        try:
+            yield self._send(self._call("GET", path, query, headers))[0]
+        finally:
+            self.close()
+
+    def presigned_url(self, method: str, path: str, expires_seconds: int) -> str | None:
+        """Return a URL that needs no other credential, or None if the endpoint has no credential to sign it."""
+        if (credential := self.endpoint.current_credential()) is None:
+            return None
+        call = self._call(method, path, (), {})
+        route = call.route
+        query = presigned_query(
+            credential,
+            route.region,
+            method=method,
+            path=call.path,
+            headers={"host": route.host},
+            expires_seconds=expires_seconds,
+            now=datetime.now(UTC),
+        )
+        return f"{route.scheme}://{route.host}{call.path}?{query}"
+
+    def close(self) -> None:
+        """Close the connection that this thread is using."""
+        own = self._thread
+        if own.reply is not None:
+            own.reply.close()
+        if own.opened is not None:
+            self._discard(own.opened)
+        own.reply = own.opened = None
+
+    def close_all(self) -> None:
+        """Close the connections of all threads. No request may be in progress."""
+        self.close()
+        for each in list(self._all):
+            self._discard(each)
+
+    def _discard(self, opened: http.client.HTTPConnection) -> None:
+        opened.close()
+        self._all.discard(opened)
+
+    @contextmanager
     def _answered(self, call: _Call, opened: http.client.HTTPConnection) -> Iterator[None]:
-        own = self._of_thread
+        own = self._thread
         if opened.sock is not None:
             arrival = select.poll()
             arrival.register(opened.sock, select.POLLIN)
@@ -143,7 +205,7 @@ class Connection:
         finally:
             own.asked = None
             if own.opened is not opened:
-                opened.close()
+                self._discard(opened)
 
     def _call(
         self,
@@ -155,41 +217,64 @@ class Connection:
         body: Body = b"",
         size: int | None = None,
     ) -> _Call:
-        lines = {**headers, "host": self.host, "x-amz-content-sha256": _OF_NOTHING if body == b"" else UNSIGNED_PAYLOAD}
+        bucket, slash, key = path[1:].partition("/")
+        route = self._router.route(bucket)
+        payload = _EMPTY_SHA256 if body == b"" else UNSIGNED_PAYLOAD
+        lines = {"x-amz-content-sha256": payload, **headers, "host": route.host}
         length = len(body) if isinstance(body, bytes) else size or 0
-        return _Call(method, encoded_path(self.base + path), encoded_query(query) if query else "", lines, body, length)
+        encoded = encoded_path(route.base + slash + key if bucket else route.base + "/") or "/"
+        return _Call(method, route, encoded, encoded_query(query) if query else "", lines, body, length)
 
-    @contextmanager
-    def stream(
-        self, path: str, query: Iterable[tuple[str, str]], headers: Mapping[str, str]
-    ) -> Iterator[http.client.HTTPResponse]:
-        """The answer to one GET, with any status, to be read as it comes. Asked once."""
+    def _retry_delay(self, error: Exception, attempt: int) -> float | None:
+        from anvil_site.s3client.retries import retry_delay  # noqa: PLC0415 - loads botocore
+
+        return retry_delay(error, attempt, self._router.settings.max_attempts())
+
+    def _follows_redirect(self, path: str, route: Route, error: Refused) -> bool:
+        """If the store says that the bucket is in another region, route the bucket there and return True."""
+        bucket, slash, _ = path[1:].partition("/")
+        region = error.region
+        if error.http_status not in _REDIRECT_STATUSES:
+            return False
+        if not region and slash and error.code.startswith(f"{error.http_status} "):
+            region = self._region_of(bucket)  # HEAD of an object fails without naming the region
+        if not _REGION.fullmatch(region) or region == route.region:
+            return False
+        self._router.redirect(bucket, region)
+        return True
+
+    def _region_of(self, bucket: str) -> str:
         try:
-            yield self._send(self._call("GET", path, query, headers))[0]
-        finally:
-            self.close()
+            self.ask("GET", f"/{bucket}", {"list-type": "2", "max-keys": "1"})
+        except Refused as error:
+            if error.region:
+                return error.region
+        return self._router.route(bucket).region
 
-    def close(self) -> None:
-        """This thread's."""
-        own = self._of_thread
-        for each in (own.reply, own.opened):
-            if each is not None:
-                each.close()
-        own.reply = own.opened = None
+    def _unreachable(self, route: Route, error: Exception) -> Hopeless:
+        url = f"{route.scheme}://{route.host}"
+        if isinstance(error, ssl.SSLCertVerificationError):
+            advice = "if a private authority issued it, name that authority's certificate in AWS_CA_BUNDLE"
+            return Hopeless(f"the certificate of {url} is not trusted ({error.verify_message}): {advice}")
+        through = f" through the proxy {route.proxy.address.hostname}" if route.proxy else ""
+        return Hopeless(f"{url} does not answer{through}: {str(error) or type(error).__name__}")
 
-    def _opened(self) -> http.client.HTTPConnection:
-        own = self._of_thread
+    def _opened(self, route: Route) -> http.client.HTTPConnection:
+        own = self._thread
         if own.reply is not None and not own.reply.isclosed():
-            self.close()  # the rest of that answer would be taken for the next
+            self.close()  # the rest of that reply would be taken for the next one
+        if own.opened is not None and own.host != route.host:
+            own.idle.setdefault(own.host, []).append(own.opened)
+            own.opened = None
         if own.opened is None:
-            own.opened = self._new()
+            own.opened, own.host = self._idle_or_new(route), route.host
         return own.opened
 
-    def _new(self) -> http.client.HTTPConnection:
-        kind = http.client.HTTPSConnection if self.is_secure else http.client.HTTPConnection
-        opened = kind(self._proxy or self.host, timeout=SILENCE_SECONDS, blocksize=BLOCK_BYTES)
-        if self._proxy and self.is_secure:
-            opened.set_tunnel(self.host)
+    def _idle_or_new(self, route: Route) -> http.client.HTTPConnection:
+        if idle := self._thread.idle.get(route.host):
+            return idle.pop()
+        opened = self._router.connect(route)
+        self._all.add(opened)
         return opened
 
     def _once(self, call: _Call, receive: Callable[[http.client.HTTPResponse], None] | None) -> Reply:
@@ -204,20 +289,22 @@ class Connection:
         document = reply.read(_LARGEST_DOCUMENT_BYTES)
         if reply.length and len(document) < _LARGEST_DOCUMENT_BYTES:
             raise http.client.IncompleteRead(document, reply.length)
+        if call.method != "GET" and _ERROR_DOCUMENT.match(document):  # S3 sends 200 before a long copy has finished
+            raise _refusal(reply, document)
         return Reply(reply.status, reply.headers, document)
 
     def _with_source(self, refused: Refused) -> Refused:
-        """Names the key, and where it was found, where it may be the wrong one; HEAD is told no code."""
+        """Name the access key and its origin if the key may be the cause. The reply to HEAD has no error code."""
         credential, source = self.endpoint.credential, self.endpoint.key_source
-        if credential and source and (refused.code in _OF_KEYS or refused.code.startswith(("401 ", "403 "))):
+        if credential and source and (refused.code in _CREDENTIAL_CODES or refused.code.startswith(("401 ", "403 "))):
             refused.args = (f"{refused} (asked with the key {credential.access_key} of {source})",)
         return refused
 
     def _send(self, call: _Call) -> tuple[http.client.HTTPResponse, bool]:
-        """The answer, nothing of its body read yet; and whether the whole request was sent before it came."""
-        own, opened = self._of_thread, self._opened()
+        """Return the reply with its body unread, and whether the whole request was sent before it came."""
+        own, opened = self._thread, self._opened(call.route)
         if own.asked is not None and own.asked[0] == call:
-            own.spare.append(opened)
+            own.idle.setdefault(own.host, []).append(opened)
             own.opened = opened = own.asked[1]
             own.asked, is_whole = None, True
         else:
@@ -226,20 +313,20 @@ class Connection:
         own.reply = reply = kind(opened.sock, method=call.method)
         reply.begin()
         if reply.will_close:
-            opened.close()  # its socket stays until the answer is read; the next request opens another
+            opened.close()  # the socket stays open until the reply is read; the next request opens another
         return reply, is_whole
 
     def _write(self, opened: http.client.HTTPConnection, call: _Call) -> bool:
-        """Whether all of it was taken."""
-        method, path, query, headers = call.method, call.path, call.query, call.headers
-        if (credential := self.endpoint.credential) is not None:
+        """Send the request, and return whether the store took all of it."""
+        method, route, path, query, headers = call.method, call.route, call.path, call.query, call.headers
+        if (credential := self.endpoint.current_credential()) is not None:
             now = datetime.now(UTC)
             headers = signed_headers(
-                credential, self.endpoint.region, method=method, path=path, query=query, headers=headers, now=now
+                credential, route.region, method=method, path=path, query=query, headers=headers, now=now
             )
         target = f"{path}?{query}" if query else path
-        if self._proxy and not self.is_secure:
-            target = f"http://{self.host}{target}"
+        if route.proxy and not route.is_secure:
+            target, headers = f"http://{route.host}{target}", {**headers, **route.proxy.headers}
         if call.length or method in ("PUT", "POST"):
             headers = {**headers, "content-length": str(call.length)}
         head = request_head(method, target, headers)
@@ -250,34 +337,32 @@ class Connection:
         try:
             for block in blocks:
                 opened.send(block)
-        except (BrokenPipeError, ConnectionResetError):  # a store that refuses may say so and read no further
+        except (BrokenPipeError, ConnectionResetError):  # a store may refuse a request without reading its body
             return False
         return True
 
 
-def _proxy(scheme: str, host: str) -> str:
-    """HOST:PORT from https_proxy and its like, unless no_proxy names the host."""
-    if not any(name.lower() == f"{scheme}_proxy" for name in os.environ):
-        return ""
-    from urllib.request import getproxies, proxy_bypass  # noqa: PLC0415 - costs each command time, and few need it
-
-    url = getproxies().get(scheme, "")
-    return "" if proxy_bypass(host) else urlsplit(url if "//" in url else f"//{url}").netloc.rpartition("@")[2]
-
-
 def refusal(reply: http.client.HTTPResponse) -> Refused:
-    """With S3's code and message, and the argument that was wrong."""
-    from defusedxml import ElementTree  # noqa: PLC0415 - most commands are refused nothing
+    """Read an error reply. The result has S3's code and message, and names the argument that was wrong."""
+    return _refusal(reply, reply.read(_LARGEST_DOCUMENT_BYTES))
 
-    code, message = "", ""
+
+def _refusal(reply: http.client.HTTPResponse, body: bytes) -> Refused:
+    from defusedxml import ElementTree  # noqa: PLC0415 - most commands see no error
+
+    code, message, region = "", "", reply.headers.get("x-amz-bucket-region", "")
     try:
-        document = ElementTree.fromstring(reply.read(_LARGEST_DOCUMENT_BYTES))
+        document = ElementTree.fromstring(body)
         code, message = document.findtext("Code") or "", document.findtext("Message") or ""
+        region = region or document.findtext("Region") or ""
         if name := document.findtext("ArgumentName"):
             message = f"{name} = {document.findtext('ArgumentValue')!r}: {message}"
     except ElementTree.ParseError:
-        pass  # HEAD has no body, and a proxy answers in HTML
-    if code in _ALWAYS:
-        return RefusedAlways(reply.status, code, message + _ALWAYS[code])
-    kind = NotThere if reply.status == 404 else Refused
-    return kind(reply.status, code or f"{reply.status} {reply.reason}", message)
+        pass  # the reply to HEAD has no body, and a proxy answers in HTML
+    status = reply.status if reply.status >= 300 else _STATUS_OF_LATE_ERROR.get(code, 400)
+    if code in _FATAL_CODES:
+        return RefusedAlways(status, code, message + _FATAL_CODES[code])
+    if region and status < 400:
+        message += f" The bucket is in the region {region!r}."
+    kind = NotThere if status == 404 else Refused
+    return kind(status, code or f"{status} {reply.reason}", message.strip(), region)

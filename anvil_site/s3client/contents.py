@@ -2,60 +2,74 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 from anvil_site.s3client import checksums
 from anvil_site.s3client.comparison import Entry
-from anvil_site.s3client.connection import BLOCK_BYTES, Reply
+from anvil_site.s3client.connection import Reply
+from anvil_site.s3client.failures import Hopeless, Refused
+from anvil_site.s3client.part_plan import Span, spans
 from anvil_site.s3client.places import Local, Location
 from anvil_site.s3client.session import Session
+from anvil_site.s3client.store import LINK_HEADER, described
 from anvil_site.s3client.transfers.download import is_md5, of_whole
+from anvil_site.s3client.transfers.fingerprints import blocks
 
 Side = tuple[Location, Entry]
 """The folder, and what is below it."""
 
 
+def followed(session: Session, side: Side) -> Entry | None:
+    """If the entry is a link in a bucket, return it with the size, time and ETag of the link's target."""
+    folder, entry = side
+    if isinstance(folder, Local) or not entry.may_be_link:
+        return None
+    reply = _description(session, side)
+    if reply is None or not reply.header(LINK_HEADER):
+        return None
+    found = described(entry.name, reply)
+    return replace(entry, size=found.size, modified=found.modified, etag=found.etag)
+
+
 def same_content(session: Session, source: Side, target: Side) -> bool:
-    """What no checksum can tell counts as different."""
+    """Contents that no checksum can compare count as different."""
     if source[1].size != target[1].size:
         return False
-    if not isinstance(source[0], Local) and not isinstance(target[0], Local) and source[1].etag == target[1].etag:
+    file = next((side for side in (source, target) if isinstance(side[0], Local)), None)
+    if not source[1].size or (file is None and source[1].etag and source[1].etag == target[1].etag):
         return True
-    sides = (source, target)
-    replies = [_description(session, side) for side in sides]
+    stored = [side for side in (source, target) if not isinstance(side[0], Local)]
+    if not stored:
+        return checksums.md5(_blocks(source)) == checksums.md5(_blocks(target))
+    replies = [_description(session, side) for side in stored]
     for one in checksums.known():
-        if all(reply is None or of_whole(reply, (one,)) for reply in replies):
-            first, second = (
-                _of_file(side, one) if reply is None else reply.header(one.header)
-                for side, reply in zip(sides, replies, strict=True)
-            )
-            return first == second
-    local = next((side for side in sides if isinstance(side[0], Local)), None)
-    etag = (target if local is source else source)[1].etag
-    if local is None or not is_md5(etag):
+        values = [reply.header(one.header) for reply in replies if reply is not None and of_whole(reply, (one,))]
+        if len(values) == len(stored):
+            return values[0] == (values[1] if file is None else one.text(one.of(_blocks(file))))
+    if file is None:
         return False
-    digest = hashlib.md5(usedforsecurity=False)
-    for block in _blocks(local):
-        digest.update(block)
-    return digest.hexdigest() == etag
+    etag, cut = stored[0][1].etag, spans(file[1].size)
+    if is_md5(etag):
+        return checksums.md5(_blocks(file)).hex() == etag
+    if not etag.endswith(f"-{len(cut)}"):
+        return False
+    return checksums.multipart_etag(checksums.md5(_blocks(file, span)).hex() for span in cut) == etag
 
 
 def _description(session: Session, side: Side) -> Reply | None:
-    """None for a file."""
+    """Return the reply to HEAD, or None if the object is gone or may not be read."""
     folder, entry = side
-    if isinstance(folder, Local):
+    assert not isinstance(folder, Local)
+    try:
+        return session.store(folder).head(folder.at(folder.folder().place.key + entry.name).place)[1]
+    except Refused as error:
+        if error.http_status not in (403, 404) or isinstance(error, Hopeless):
+            raise
         return None
-    whole = folder.folder()
-    return session.store(folder).head(whole.at(whole.place.key + entry.name).place)[1]
 
 
-def _of_file(side: Side, algorithm: checksums.Algorithm) -> str:
-    return algorithm.text(algorithm.of(_blocks(side)))
-
-
-def _blocks(side: Side) -> Iterator[bytes]:
-    with open(Path(str(side[0])) / side[1].name, "rb") as file:
-        while block := file.read(BLOCK_BYTES):
-            yield block
+def _blocks(side: Side, span: Span | None = None) -> Iterator[bytes]:
+    with open(Path(str(side[0])) / side[1].name, "rb", buffering=0) as file:
+        yield from blocks(file.fileno(), span or Span(1, 0, side[1].size))

@@ -14,12 +14,16 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
+from anvil_site.s3client.aws_settings import AwsSettings, CredentialSource
 from anvil_site.s3client.failures import UsageMistaken
-from anvil_site.s3client.profiles import DEFAULT_PROFILE, config_files, keys_of, read_profile
 from dataplane.crypto.request_signing import Credential
 
 DEFAULT_REGION: Final = "us-east-1"
 _ALIAS: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{1,62}")
+_AWS_HOST: Final = re.compile(r".+\.(amazonaws\.com(\.cn)?|api\.aws)")
+_STANDARD_AWS_URL: Final = re.compile(
+    r"https://s3(-fips)?(\.dualstack)?([.-][a-z]+(-[a-z]+)+-\d+)?\.amazonaws\.com(\.cn)?"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +34,18 @@ class Endpoint:
     """None asks as nobody."""
     key_source: str = field(default="", compare=False)
     """Where the credential was found, for people."""
+    settings: AwsSettings | None = field(default=None, compare=False, repr=False)
+    """The user's AWS configuration. Only an endpoint that comes from that configuration has it."""
+    credential_source: CredentialSource | None = field(default=None, compare=False, repr=False)
+    """Renews `credential` if that is temporary."""
+
+    def current_credential(self) -> Credential | None:
+        return self.credential_source.current() if self.credential and self.credential_source else self.credential
+
+
+def is_standard_aws_url(url: str) -> bool:
+    """Return whether `url` is one of the regional S3 endpoints among which botocore chooses."""
+    return _STANDARD_AWS_URL.fullmatch(url) is not None
 
 
 def alias_file(environment: Mapping[str, str]) -> Path:
@@ -83,32 +99,32 @@ def checked_url(url: str) -> str:
     return url.rstrip("/")
 
 
-def endpoint_of_environment(environment: Mapping[str, str], profile: str = "") -> Endpoint:
-    """As botocore finds it, `profile` being the one of the command line. Where neither the environment nor a profile
-    that was chosen names an endpoint, the node of STORAGE_PATH does in its `credentials.env`."""
-    chosen = profile or environment.get("AWS_DEFAULT_PROFILE") or environment.get("AWS_PROFILE") or ""
-    url = environment.get("AWS_ENDPOINT_URL_S3") or environment.get("AWS_ENDPOINT_URL")
-    if not url and not chosen and (here := _node_here(environment)) is not None:
+def endpoint_of_environment(
+    environment: Mapping[str, str], profile: str = "", *, instance_role: bool = False
+) -> Endpoint:
+    """Resolve the endpoint as aws-cli does. `profile` is the value of `--profile`.
+
+    If the environment names neither an endpoint nor a profile, `credentials.env` of the node in STORAGE_PATH comes
+    first. With `instance_role`, the instance metadata service is the last source of credentials for an endpoint at AWS.
+    """
+    settings = AwsSettings(environment, profile)
+    has_url = environment.get("AWS_ENDPOINT_URL_S3") or environment.get("AWS_ENDPOINT_URL")
+    if not has_url and not settings.profile and (here := _node_here(environment)) is not None:
         return here
-    found = read_profile(environment, chosen or DEFAULT_PROFILE)
-    if found is None and chosen:
-        config, keys = config_files(environment)
-        raise UsageMistaken(f"there is no profile {chosen!r} in {config} or {keys}")
-    settings = {} if found is None else found.values
-    region = environment.get("AWS_REGION") or environment.get("AWS_DEFAULT_REGION") or settings.get("region")
-    region = region or DEFAULT_REGION
-    url = url or (found.endpoint_url if found else "") or (f"https://s3.{region}.amazonaws.com" if chosen else "")
-    if not url:
+    region = settings.region() or DEFAULT_REGION
+    if not (url := settings.endpoint_url(region)):
         raise UsageMistaken(
             "no endpoint: set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, choose a profile of "
             "~/.aws/config (AWS_PROFILE), run the command beside the node's credentials.env, or name an alias "
             "(`anvil alias set NAME URL`)"
         )
-    if not profile and (credential := credential_of(environment)) is not None:
-        return Endpoint(checked_url(url), region, credential, "AWS_ACCESS_KEY_ID in the environment")
-    if found is None or (found.other_means and not chosen):
-        return Endpoint(checked_url(url), region)
-    return Endpoint(checked_url(url), region, credential_of(keys_of(found)), found.source)
+    url = checked_url(url)
+    if settings.has_static_variables():
+        return Endpoint(url, region, credential_of(environment), "AWS_ACCESS_KEY_ID in the environment", settings)
+    is_aws = _AWS_HOST.fullmatch(urlsplit(url).hostname or "") is not None
+    if (source := settings.credentials(instance_role=instance_role and is_aws)) is None:
+        return Endpoint(url, region, settings=settings)
+    return Endpoint(url, region, source.current(), source.description, settings, source)
 
 
 def _node_here(environment: Mapping[str, str]) -> Endpoint | None:

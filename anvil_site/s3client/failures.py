@@ -27,10 +27,12 @@ class Hopeless(CommandFailed):
 class Refused(CommandFailed):
     """The store's answer."""
 
-    def __init__(self, status: int, code: str, message: str) -> None:
+    def __init__(self, status: int, code: str, message: str, region: str = "") -> None:
         super().__init__(f"{code}: {message}" if message else code)
         self.http_status = status
         self.code = code
+        self.region = region
+        """The bucket's region, if the store named it."""
 
 
 class RefusedAlways(Refused, Hopeless):

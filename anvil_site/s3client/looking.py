@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 
 from anvil_site.s3client.comparison import pairs
-from anvil_site.s3client.contents import same_content
+from anvil_site.s3client.contents import Side, followed, same_content
 from anvil_site.s3client.failures import CommandFailed, UsageMistaken
 from anvil_site.s3client.names import shown
 from anvil_site.s3client.output import readable_size
@@ -17,7 +17,6 @@ from anvil_site.s3client.patterns import Chosen
 from anvil_site.s3client.places import Remote
 from anvil_site.s3client.session import Session
 from anvil_site.s3client.store import Folder, StoredObject
-from dataplane.crypto.request_signing import encoded_path, presigned_query
 
 DIFFERENT = 1
 
@@ -88,24 +87,32 @@ def find(session: Session, arguments: Namespace, chosen: Chosen) -> None:
 
 def diff(session: Session, arguments: Namespace, chosen: Chosen) -> int:
     """Exit code 1 where there is a difference, as of diff."""
+    from anvil_site.s3client.spool import Spool  # noqa: PLC0415 - the other commands need no database
+
     first, second = (session.location(text) for text in (arguments.source, arguments.target))
-    left_out = session.output.left_out
     status = 0
-    for pair in pairs(session.entries(first, left_out), session.entries(second, left_out)):
-        name = pair.name
-        if not chosen(name):
-            continue
-        if pair.source is None or pair.target is None:
-            difference = "only second" if pair.source is None else "only first"
-        elif pair.source.size != pair.target.size:
-            difference = "size"
-        elif arguments.checksum and not same_content(session, (first, pair.source), (second, pair.target)):
-            difference = "content"
-        else:
-            continue
-        status = DIFFERENT
-        session.output.result(f"{difference:<12} {shown(name)}", name=name, difference=difference)
+    with Spool() as firsts, Spool() as seconds:
+        firsts.extend(session.entries(first, chosen))
+        seconds.extend(session.entries(second, chosen))
+        for pair in pairs(firsts, seconds):
+            if not chosen(pair.name):
+                continue
+            if pair.source is None or pair.target is None:
+                difference = "only second" if pair.source is None else "only first"
+            else:
+                difference = _difference(session, (first, pair.source), (second, pair.target), arguments.checksum)
+            if difference:
+                status = DIFFERENT
+                session.output.result(f"{difference:<12} {shown(pair.name)}", name=pair.name, difference=difference)
     return status
+
+
+def _difference(session: Session, first: Side, second: Side, by_content: bool) -> str:
+    if by_content or first[1].size != second[1].size:
+        first, second = ((side[0], followed(session, side) or side[1]) for side in (first, second))
+    if first[1].size != second[1].size:
+        return "size"
+    return "content" if by_content and not same_content(session, first, second) else ""
 
 
 def share(session: Session, arguments: Namespace, chosen: Chosen) -> None:
@@ -114,21 +121,9 @@ def share(session: Session, arguments: Namespace, chosen: Chosen) -> None:
     if not arguments.upload:
         asked, _ = session.find(asked)
     connection = session.store(asked).connection
-    if (credential := connection.endpoint.credential) is None:
-        raise UsageMistaken(
-            f"{connection.endpoint.url} is asked without a credential: only with one can a URL be signed"
-        )
-    method, path = "PUT" if arguments.upload else "GET", encoded_path(f"{connection.base}/{asked.place}")
-    query = presigned_query(
-        credential,
-        connection.endpoint.region,
-        method=method,
-        path=path,
-        headers={"host": connection.host},
-        expires_seconds=int(arguments.expires),
-        now=datetime.now(UTC),
-    )
-    url = f"{connection.endpoint.url.removesuffix(connection.base)}{path}?{query}"
+    method = "PUT" if arguments.upload else "GET"
+    if (url := connection.presigned_url(method, f"/{asked.place}", int(arguments.expires))) is None:
+        raise UsageMistaken(f"there is no credential for {connection.endpoint.url}, and a URL needs one to be signed")
     session.output.result(url, name=str(asked), url=url, method=method, expires_seconds=int(arguments.expires))
 
 

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, TypeVar
 
 from anvil_site.s3client.arguments import parser
 from anvil_site.s3client.failures import FAILED, CommandFailed
-from anvil_site.s3client.patterns import Chosen, chosen
+from anvil_site.s3client.names import shown
+from anvil_site.s3client.patterns import Chosen
 
 if TYPE_CHECKING:
     from anvil_site.s3client.completion import Words
@@ -34,7 +35,8 @@ def main(argv: Sequence[str], others: Words | None = None) -> int:
         status = _run(arguments, others or {})
         sys.stdout.flush()
     except CommandFailed as error:
-        sys.stderr.write(f"anvil: {error}\n")
+        lines = map(shown, str(error).split("\n"))  # a store's message can repeat a key
+        sys.stderr.write("anvil: " + "\n".join(lines) + "\n")
         return error.status
     except BrokenPipeError:  # `| head` has read enough
         os._exit(PIPE_CLOSED)
@@ -86,16 +88,17 @@ def _run(arguments: Namespace, others: Words) -> int:
 
     output = Output(as_json=getattr(arguments, "json", False), quiet=getattr(arguments, "quiet", False))
     session = Session(os.environ, output, getattr(arguments, "jobs", _JOBS), getattr(arguments, "profile", ""))
-    if arguments.command == "personaldb":
-        try:
-            return _loaded(_personaldb())(session, arguments) or 0
-        finally:
-            output.close()
-    meant = chosen(getattr(arguments, "rules", None) or ())
     try:
-        status = _loaded(_command(arguments.command))(session, arguments, meant)
+        if arguments.command == "personaldb":
+            return _loaded(_personaldb())(session, arguments) or 0
+        chosen = Chosen(getattr(arguments, "rules", None) or ())
+        status = _loaded(_command(arguments.command))(session, arguments, chosen)
+    except CommandFailed:  # not after an interrupt, which must not wait for the network
+        session.close()
+        raise
     finally:
         output.close()
+    session.close()
     return status or (FAILED if output.has_failed else 0)
 
 

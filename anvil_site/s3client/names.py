@@ -33,6 +33,11 @@ def file_steps(name: str) -> tuple[str, ...]:
     return steps
 
 
+def parents(name: str) -> list[str]:
+    """Return the folders that contain `name`, outermost first: `a` and `a/b` for `a/b/c`."""
+    return [name[:index] for index, character in enumerate(name) if character == "/"]
+
+
 def key_of(name: str) -> str:
     """Raises `CommandFailed` where no store would have it."""
     try:

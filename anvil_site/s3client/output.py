@@ -36,6 +36,12 @@ def bar(done: int, total: int | None, seconds: float) -> str:
     return f"[{filled:-<{_BAR}}] {share:4.0%} of {readable_size(total)}, {readable_size(rate)}/s{left}"
 
 
+def _json_line(fields: object) -> str:
+    """Keep letters readable, but escape everything if the text has a character that could steer a terminal."""
+    line = json.dumps(fields, ensure_ascii=False)
+    return line if line.isprintable() else json.dumps(fields)
+
+
 class Output:
     """May be used by many threads."""
 
@@ -52,7 +58,7 @@ class Output:
         """`line` is for people and holds names as `shown` has them; `fields` are for programs."""
         with self._lock:
             self._clear()
-            sys.stdout.write((json.dumps(fields, ensure_ascii=False) if self._as_json else line) + "\n")
+            sys.stdout.write((_json_line(fields) if self._as_json else line) + "\n")
 
     def done(self, line: str, **fields: object) -> None:
         """As `result`, but nothing that was asked for: `--quiet` leaves it out."""
@@ -62,7 +68,7 @@ class Output:
     def notice(self, text: str) -> None:
         with self._lock:
             self._clear()
-            sys.stderr.write(f"anvil: {text}\n")
+            sys.stderr.write(f"anvil: {shown(text)}\n")
 
     def left_out(self, text: str, is_fault: bool) -> None:
         self.has_failed |= is_fault

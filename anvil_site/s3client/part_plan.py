@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 SMALL_BYTES: Final = 16 << 20
 """Up to here one request carries the whole object, and memory holds it."""
 MOST_PARTS: Final = 10_000
-LARGEST_OBJECT_BYTES: Final = 5 << 40
+LARGEST_OBJECT_BYTES: Final = MOST_PARTS * (5 << 30)
 _STEP_BYTES: Final = 1 << 20
 
 

@@ -13,9 +13,10 @@ from anvil_site.s3client.endpoints import Endpoint, endpoint_of_environment, rea
 from anvil_site.s3client.failures import CommandFailed, UsageMistaken
 from anvil_site.s3client.names import other_spellings, shown
 from anvil_site.s3client.output import Output
+from anvil_site.s3client.patterns import Chosen
 from anvil_site.s3client.places import ENVIRONMENT, Local, Location, Remote, location, remote
 from anvil_site.s3client.store import Store, StoredObject
-from anvil_site.s3client.transfers.local_files import LeftOut, files_below
+from anvil_site.s3client.transfers.local_files import Gap, ReportGap, files_below
 
 if TYPE_CHECKING:
     from anvil_site.s3client.transfers.download import Downloader
@@ -60,15 +61,17 @@ class Session:
 
     def store(self, found: Remote) -> Store:
         if found.alias not in self._stores:
-            is_named = found.alias != ENVIRONMENT
-            own = self._aliases[found.alias] if is_named else endpoint_of_environment(self._environment, self._profile)
-            self._stores[found.alias] = Store(Connection(own))
+            if found.alias == ENVIRONMENT:
+                endpoint = endpoint_of_environment(self._environment, self._profile, instance_role=True)
+            else:
+                endpoint = self._aliases[found.alias]
+            self._stores[found.alias] = Store(Connection(endpoint))
         return self._stores[found.alias]
 
-    def uploader(self, found: Remote) -> Uploader:
+    def uploader(self, found: Remote, *, sends_md5: bool = False) -> Uploader:
         from anvil_site.s3client.transfers.upload import Uploader  # noqa: PLC0415
 
-        return Uploader(self.store(found), self.workers, self._upload_state)
+        return Uploader(self.store(found), self.workers, self._upload_state, sends_md5)
 
     def downloader(self, found: Remote) -> Downloader:
         from anvil_site.s3client.transfers.download import Downloader  # noqa: PLC0415
@@ -93,13 +96,22 @@ class Session:
 
         self.workers.run(counted())
 
-    def entries(self, source: Location, left_out: LeftOut) -> Iterator[Entry]:
-        """Everything below a folder, in the order of the names."""
+    def entries(self, source: Location, chosen: Chosen, report: ReportGap | None = None) -> Iterator[Entry]:
+        """Yield what is below a folder, in no particular order. The caller must still apply `chosen` to each name."""
         if isinstance(source, Local):
-            yield from files_below(source.path, left_out)
+            yield from files_below(source.path, chosen, report or self.report_gap)
             return
         folder = source.folder()
         start = len(folder.place.key)
         for one in self.store(source).objects(folder.place):
-            if one.key[start:]:
-                yield Entry(one.key[start:], one.size, one.modified, one.etag)
+            if name := one.key[start:]:
+                yield Entry(name, one.size, one.modified, one.etag, not one.size and not name.endswith("/"))
+
+    def report_gap(self, text: str, gap: Gap) -> None:
+        self.output.left_out(text, gap is not Gap.SPECIAL)
+
+    def close(self) -> None:
+        if "workers" in vars(self):
+            self.workers.close()
+        for store in self._stores.values():
+            store.connection.close_all()

@@ -5,8 +5,6 @@ Must not know: files, the command line, what is printed.
 
 from __future__ import annotations
 
-import base64
-import hashlib
 import http.client
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -20,12 +18,15 @@ from xml.etree.ElementTree import fromstring
 
 from defusedxml import ElementTree
 
+from anvil_site.s3client.checksums import content_md5
 from anvil_site.s3client.connection import Body, Connection, Reply
 from anvil_site.s3client.endpoints import DEFAULT_REGION
-from anvil_site.s3client.failures import CommandFailed, NotThere
+from anvil_site.s3client.failures import CommandFailed, NotThere, Refused
 from anvil_site.s3client.part_plan import Span
 
 DELETED_AT_ONCE: Final = 1000
+LINK_HEADER: Final = "x-amz-meta-anvil-link"
+"""Anvil answers GET and HEAD of a link with the link's target and this header."""
 _NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 """Characters that keys may have and documents may not, written in any way."""
 
@@ -91,13 +92,15 @@ class Store:
     def remove_bucket(self, bucket: str) -> None:
         self._ask("DELETE", f"/{bucket}")
 
-    def entries(self, place: Place, *, delimiter: str = "") -> Iterator[StoredObject | Folder]:
-        """In the order of their keys, page by page."""
+    def entries(self, place: Place, *, delimiter: str = "", page_size: int = 0) -> Iterator[StoredObject | Folder]:
+        """List page by page, in the store's order. Most stores sort by key, but SeaweedFS does not."""
         query = {"list-type": "2", "prefix": place.key, "encoding-type": "url"}
         if delimiter:
             query["delimiter"] = delimiter
+        if page_size:
+            query["max-keys"] = str(page_size)
         while True:
-            page = document_of(self._ask("GET", f"/{place.bucket}", query))
+            page = _expected(self._ask("GET", f"/{place.bucket}", query), "ListBucketResult")
             decoded = unquote_plus if page.findtext("EncodingType") == "url" else str
             found: list[StoredObject | Folder] = [
                 StoredObject(
@@ -111,12 +114,23 @@ class Store:
             found += [Folder(decoded(one.findtext("Prefix") or "")) for one in page.iter("CommonPrefixes")]
             yield from sorted(found, key=_name) if delimiter else found
             token = page.findtext("NextContinuationToken")
-            if page.findtext("IsTruncated") != "true" or not token:
+            if page.findtext("IsTruncated") != "true":
                 return
+            if not token or token == query.get("continuation-token"):
+                raise CommandFailed(f"the listing of {place.bucket} is incomplete: the store does not continue it")
             query["continuation-token"] = token
 
     def objects(self, place: Place) -> Iterator[StoredObject]:
         return (entry for entry in self.entries(place) if isinstance(entry, StoredObject))
+
+    def listed(self, place: Place) -> StoredObject | None:
+        """Return an object as listings show it. Unlike `find`, this needs no read permission and follows no link."""
+        first = next(self.entries(place, page_size=1), None)
+        return first if isinstance(first, StoredObject) and first.key == place.key else None
+
+    def tags(self, place: Place) -> dict[str, str]:
+        found = document_of(self._ask("GET", f"/{place}", {"tagging": ""})).iter("Tag")
+        return {one.findtext("Key") or "": one.findtext("Value") or "" for one in found}
 
     def head(self, place: Place) -> tuple[StoredObject, Reply]:
         """Raises `NotThere`."""
@@ -151,30 +165,43 @@ class Store:
     def put(self, place: Place, body: Body, size: int, headers: Mapping[str, str]) -> Reply:
         return self._ask("PUT", f"/{place}", headers=headers, body=body, size=size)
 
-    def copy(self, source: Place, place: Place) -> None:
-        headers = {"x-amz-copy-source": _copy_source(source)}
-        _whole(self._ask("PUT", f"/{place}", headers=headers))
+    def copy(self, source: Place, place: Place, etag: str = "", headers: Mapping[str, str] | None = None) -> str:
+        """Copy on the server, with an `etag` only if the source has it. Return the ETag of the copy."""
+        reply = self._ask("PUT", f"/{place}", headers={**(headers or {}), **_copy_source(source, etag)})
+        return (document_of(reply).findtext("ETag") or "").strip('"')
 
-    def delete(self, place: Place) -> None:
-        self._ask("DELETE", f"/{place}")
+    def delete(self, place: Place, etag: str = "") -> None:
+        self._ask("DELETE", f"/{place}", headers={"if-match": f'"{etag}"'} if etag else None)
 
-    def delete_many(self, bucket: str, keys: Sequence[str]) -> list[tuple[str, str]]:
-        """At most `DELETED_AT_ONCE`; those that stay, and why."""
-        unwritable = [key for key in keys if _NOT_IN_XML.search(key)]
-        if unwritable:
-            for key in unwritable:
-                self.delete(Place(bucket, key))
-            keys = [key for key in keys if not _NOT_IN_XML.search(key)]
-            if not keys:
-                return []
-        names = "".join(f"<Object><Key>{_escaped(key)}</Key></Object>" for key in keys)
-        body = f"<Delete><Quiet>true</Quiet>{names}</Delete>".encode()
-        digest = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
-        reply = self._ask("POST", f"/{bucket}", {"delete": ""}, headers={"content-md5": digest}, body=body)
-        return [
-            (one.findtext("Key") or "", f"{one.findtext('Code')}: {one.findtext('Message')}")
-            for one in document_of(reply).iter("Error")
-        ]
+    def delete_many(
+        self, bucket: str, keys: Sequence[str], etags: Mapping[str, str] | None = None
+    ) -> list[tuple[str, str]]:
+        """Delete at most `DELETED_AT_ONCE` keys, those in `etags` only if they have that ETag.
+
+        Return the keys that remain, each with `CODE: MESSAGE`.
+        """
+        etags, errors, elements = etags or {}, [], []
+        for key in keys:
+            etag = etags.get(key, "")
+            if not _NOT_IN_XML.search(key):
+                condition = f'<ETag>"{_xml_text(etag)}"</ETag>' if etag else ""
+                elements.append(f"<Object><Key>{_escaped(key)}</Key>{condition}</Object>")
+                continue
+            try:
+                self.delete(Place(bucket, key), etag)
+            except Refused as error:
+                errors.append((key, str(error)))
+        if not elements:
+            return errors
+        body = f"<Delete><Quiet>true</Quiet>{''.join(elements)}</Delete>".encode()
+        headers = {"content-md5": content_md5((body,))}
+        reply = self._ask("POST", f"/{bucket}", {"delete": ""}, headers=headers, body=body)
+        for one in document_of(reply).iter("Error"):
+            key, reason = one.findtext("Key") or "", f"{one.findtext('Code')}: {one.findtext('Message')}"
+            if key not in keys:
+                raise CommandFailed(f"the store did not delete {key!r}, which is none of the keys sent: {reason}")
+            errors.append((key, reason))
+        return errors
 
     def start_upload(self, place: Place, headers: Mapping[str, str]) -> Upload:
         reply = self._ask("POST", f"/{place}", {"uploads": ""}, headers=headers)
@@ -185,13 +212,10 @@ class Store:
         query = {"partNumber": str(number), "uploadId": upload.identifier}
         return self._ask("PUT", f"/{upload.place}", query, headers=headers, body=body, size=size).header("etag")
 
-    def copy_part(self, source: Place, upload: Upload, span: Span) -> StoredPart:
-        headers = {
-            "x-amz-copy-source": _copy_source(source),
-            "x-amz-copy-source-range": span.range,
-        }
+    def copy_part(self, source: Place, upload: Upload, span: Span, etag: str = "") -> StoredPart:
+        headers = {**_copy_source(source, etag), "x-amz-copy-source-range": span.range}
         query = {"partNumber": str(span.number), "uploadId": upload.identifier}
-        made = _whole(self._ask("PUT", f"/{upload.place}", query, headers=headers))
+        made = document_of(self._ask("PUT", f"/{upload.place}", query, headers=headers))
         return StoredPart(span.number, span.length, made.findtext("ETag") or "", made.findtext("ChecksumCRC32") or "")
 
     def parts(self, upload: Upload) -> Iterator[StoredPart]:
@@ -221,7 +245,7 @@ class Store:
             for part in parts
         )
         body = f"<CompleteMultipartUpload>{lines}</CompleteMultipartUpload>".encode()
-        return _whole(
+        return document_of(
             self._ask("POST", f"/{upload.place}", {"uploadId": upload.identifier}, headers=headers, body=body)
         )
 
@@ -237,8 +261,9 @@ def described(key: str, reply: Reply) -> StoredObject:
     return StoredObject(key, int(size), seconds, reply.header("etag").strip('"'))
 
 
-def _copy_source(place: Place) -> str:
-    return quote(f"/{place}", safe="/-._~")
+def _copy_source(place: Place, etag: str) -> dict[str, str]:
+    condition = {"x-amz-copy-source-if-match": f'"{etag}"'} if etag else {}
+    return {"x-amz-copy-source": quote(f"/{place}", safe="/-._~"), **condition}
 
 
 def document_of(reply: Reply) -> Any:
@@ -252,11 +277,11 @@ def document_of(reply: Reply) -> Any:
         raise CommandFailed(f"the endpoint does not answer as S3 does ({error}): check its URL") from error
 
 
-def _whole(reply: Reply) -> Any:
-    """S3 may answer 200 before it knows that it fails."""
+def _expected(reply: Reply, tag: str) -> Any:
+    """Parse a reply, and refuse any other document, which would look like an empty result."""
     document = document_of(reply)
-    if document.tag == "Error":
-        raise CommandFailed(f"{document.findtext('Code')}: {document.findtext('Message')}")
+    if document.tag not in (tag, f"{tag.removesuffix('Result')}V2Result"):
+        raise CommandFailed(f"the endpoint answers with {document.tag!r} instead of {tag}: check its URL")
     return document
 
 

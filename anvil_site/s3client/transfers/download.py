@@ -9,18 +9,19 @@ import json
 import os
 import random
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import BinaryIO, Final
 
 from anvil_site.s3client import checksums
-from anvil_site.s3client.connection import BLOCK_BYTES, Reply
+from anvil_site.s3client.connection import Reply
 from anvil_site.s3client.failures import CommandFailed
 from anvil_site.s3client.part_plan import SMALL_BYTES, Span, spans
 from anvil_site.s3client.store import Place, Store, StoredObject
 from anvil_site.s3client.transfers.bodies import write_at, written
+from anvil_site.s3client.transfers.fingerprints import blocks
 from anvil_site.s3client.transfers.local_files import UNFINISHED
 from anvil_site.s3client.transfers.locks import locked_file, remove_unused
 from anvil_site.s3client.transfers.pipeline import Asked
@@ -39,8 +40,10 @@ class Downloader:
     store: Store
     workers: Workers
 
-    def file(self, place: Place, found: StoredObject, name: str | Path, advance: Advance) -> None:
-        """The file's folder is there."""
+    def file(
+        self, place: Place, found: StoredObject, name: str | Path, advance: Advance, *, is_only_copy: bool = False
+    ) -> None:
+        """Download into an existing folder. `is_only_copy` adds checks for an object that is deleted afterwards."""
         if found.size <= SMALL_BYTES:
             body = self.small(place, found)
             _write_whole(body, str(name), found)
@@ -51,7 +54,7 @@ class Downloader:
         content = _digest(self.store.connection.endpoint.url, *place, found.etag, str(found.size))
         temporary_path = target.parent / f"{of_target}-{content}"
         with locked_file(temporary_path, f"another process downloads {target}", 0o666) as file:
-            self._large(place, found, file.fileno(), advance)
+            self._large(place, found, file.fileno(), advance, is_only_copy)
             _finish(str(temporary_path), str(target), found)
         for abandoned in target.parent.glob(f"{of_target}-*"):  # of what the object was before
             remove_unused(abandoned)
@@ -76,13 +79,15 @@ class Downloader:
             raise CommandFailed("what arrived does not have the object's checksum: try again")
         return body
 
-    def _large(self, place: Place, found: StoredObject, descriptor: int, advance: Advance) -> None:
+    def _large(self, place: Place, found: StoredObject, descriptor: int, advance: Advance, is_only_copy: bool) -> None:
         """One byte for each part stands behind the object's end until all have arrived."""
         _, description = self.store.head(place)
         whole = spans(found.size)
         marks = os.pread(descriptor, len(whole), found.size).ljust(len(whole), b"\0")
         _reserve(descriptor, found.size + len(whole))
         expected = of_whole(description, checksums.known()) if checksums.is_named(description.headers) else None
+        if is_only_copy and expected is None:
+            marks = b""  # without a checksum, parts from before a crash cannot be trusted
 
         def receive(span: Span) -> tuple[int, int]:
             if marks[span.number - 1 : span.number] == _HERE:
@@ -90,11 +95,17 @@ class Downloader:
             else:
                 self._span(place, found, span, descriptor, advance)
                 os.pwrite(descriptor, _HERE, found.size + span.number - 1)
-            return (expected[0].of(_read(descriptor, span)) if expected else 0), span.length
+            return (expected[0].of(blocks(descriptor, span)) if expected else 0), span.length
 
         parts = self.workers.parts(receive, whole)
         os.ftruncate(descriptor, found.size)
-        if expected and expected[0].text(expected[0].joined(parts)) != expected[1]:
+        if expected:
+            is_intact = expected[0].text(expected[0].joined(parts)) == expected[1]
+        elif is_only_copy and _has_md5_etag(description):
+            is_intact = checksums.md5(blocks(descriptor, Span(1, 0, found.size))).hex() == found.etag
+        else:
+            is_intact = True
+        if not is_intact:
             os.ftruncate(descriptor, 0)
             raise CommandFailed("what arrived does not have the object's checksum: try again")
 
@@ -118,7 +129,10 @@ class Downloader:
 
 
 def read_span(store: Store, place: Place, found: StoredObject, span: Span) -> bytes:
-    return store.read(place, {"range": span.range} | _unchanged(found))[1]
+    body = store.read(place, {"range": span.range} | _unchanged(found))[1]
+    if len(body) != span.length:
+        raise CommandFailed(f"the store sent {len(body)} bytes for {span.range}")
+    return body
 
 
 def _unchanged(found: StoredObject) -> dict[str, str]:
@@ -129,11 +143,14 @@ def _is_as_stored(reply: Reply, body: bytes) -> bool:
     """By the checksum that takes least to compute. An ETag is the MD5 of what is neither in parts nor encrypted."""
     if expected := of_whole(reply, (checksums.CRC32,)):
         return checksums.CRC32.text(checksums.CRC32.of((body,))) == expected[1]
-    etag = reply.header("etag").strip('"')
-    if is_md5(etag) and not reply.header("x-amz-server-side-encryption"):
-        return hashlib.md5(body, usedforsecurity=False).hexdigest() == etag
+    if _has_md5_etag(reply):
+        return checksums.md5((body,)).hex() == reply.header("etag").strip('"')
     expected = of_whole(reply, checksums.known())
     return expected is None or expected[0].text(expected[0].of((body,))) == expected[1]
+
+
+def _has_md5_etag(reply: Reply) -> bool:
+    return is_md5(reply.header("etag").strip('"')) and not reply.header("x-amz-server-side-encryption")
 
 
 def is_md5(etag: str) -> bool:
@@ -184,11 +201,6 @@ def _reserve(descriptor: int, count: int) -> None:
             raise CommandFailed(f"the file cannot be written: {error}") from error
     except AttributeError:
         pass  # macOS has no such call
-
-
-def _read(descriptor: int, span: Span) -> Iterator[bytes]:
-    for position in range(span.start, span.start + span.length, BLOCK_BYTES):
-        yield os.pread(descriptor, min(BLOCK_BYTES, span.start + span.length - position), position)
 
 
 def _digest(*texts: str) -> str:

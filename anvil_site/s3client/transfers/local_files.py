@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import stat
 import tempfile
 import threading
 from collections.abc import Callable, Iterator
+from contextlib import suppress
+from enum import Enum, auto
 from functools import lru_cache
 from pathlib import Path
 from typing import Final
@@ -14,45 +17,110 @@ from typing import Final
 from anvil_site.s3client.comparison import Entry
 from anvil_site.s3client.failures import CommandFailed
 from anvil_site.s3client.names import file_steps, folded, shown
+from anvil_site.s3client.patterns import Chosen
 
 UNFINISHED: Final = ".anvil-part-"
 """Begins the names of files that are not whole yet."""
 
 
-LeftOut = Callable[[str, bool], None]
-"""Told in a line what is not among the files, and whether that is a fault: it is there and cannot be read."""
+class Gap(Enum):
+    """Why something below a folder is not among its files."""
+
+    UNREADABLE = auto()
+    LINK = auto()
+    """A symbolic link to a folder, which could form a cycle, or to nothing."""
+    SPECIAL = auto()
+    """A pipe, socket or device, which has no content to copy."""
 
 
-def files_below(folder: str, left_out: LeftOut, prefix: str = "") -> Iterator[Entry]:
-    """Links to files count as files. Links to folders could go round in circles and are left out."""
+ReportGap = Callable[[str, Gap], None]
+
+
+def files_below(folder: str, chosen: Chosen, report: ReportGap, prefix: str = "") -> Iterator[Entry]:
+    """Yield files and links to files. Excluded folders are not entered, and only gaps in the selection are reported."""
     try:
         with os.scandir(folder) as found:
             entries = sorted(found, key=lambda one: one.name + "/" * one.is_dir(follow_symlinks=False))
     except OSError as error:
-        left_out(f"{shown(folder)} cannot be read: {error.strerror}", True)
+        report(f"{shown(folder)} cannot be read: {error.strerror}", Gap.UNREADABLE)
         return
     for entry in entries:
-        if entry.name.startswith(UNFINISHED):
-            continue
+        name = prefix + entry.name
         if entry.is_dir(follow_symlinks=False):
-            yield from files_below(entry.path, left_out, f"{prefix}{entry.name}/")
+            if chosen.reaches_into(name):
+                yield from files_below(entry.path, chosen, report, f"{name}/")
+            continue
+        if entry.name.startswith(UNFINISHED):
             continue
         try:
             status = entry.stat()
         except OSError as error:
-            left_out(f"{shown(entry.path)} cannot be read: {error.strerror}", True)
+            if chosen(name):
+                gap = Gap.LINK if entry.is_symlink() else Gap.UNREADABLE
+                report(f"{shown(entry.path)} cannot be read: {error.strerror}", gap)
             continue
         if stat.S_ISREG(status.st_mode):
-            yield Entry(prefix + entry.name, status.st_size, status.st_mtime)
-        else:
-            left_out(f"{shown(entry.path)} is left out: it is a link to a folder, or no file", False)
+            yield Entry(name, status.st_size, status.st_mtime, file_version(status), entry.is_symlink())
+        elif stat.S_ISDIR(status.st_mode) and chosen.reaches_into(name):
+            report(f"{shown(entry.path)} is left out: it is a link to a folder; copy it alone, or exclude it", Gap.LINK)
+        elif not stat.S_ISDIR(status.st_mode) and chosen(name):
+            report(f"{shown(entry.path)} is left out: it is a pipe, socket or device", Gap.SPECIAL)
+
+
+def file_version(status: os.stat_result) -> str:
+    return f"{status.st_ino}-{status.st_size}-{status.st_mtime_ns}"
+
+
+def is_absent(folder: str, name: str) -> bool:
+    """Return whether `folder` certainly has no file `name`, or no folder if the name ends in a slash.
+
+    A link or special file on the way could stand for it, so it does not count as absent. Raises `OSError`.
+    """
+    try:
+        steps = file_steps(name.removesuffix("/"))
+    except CommandFailed:  # no file can have this name
+        return True
+    path = Path(folder)
+    for count, step in enumerate(steps, 1):
+        path /= step
+        try:
+            mode = path.lstat().st_mode
+        except FileNotFoundError:
+            return True
+        if not stat.S_ISDIR(mode):
+            return (count < len(steps) or name.endswith("/")) and path.is_file()
+    return not name.endswith("/")
+
+
+def remove_empty_folders(root: str, name: str) -> None:
+    """Remove the folder `name` below `root` and the folders in it, as far as they hold no files."""
+    with suppress(CommandFailed, OSError):
+        top = Path(root).resolve().joinpath(*file_steps(name))
+        if top.resolve() == top:  # never through a link
+            for folder, _, _ in os.walk(top, topdown=False):
+                Path(folder).rmdir()
+
+
+def sync_to_disk(path: str) -> None:
+    """Make a file and its name survive a power loss."""
+    for each in (Path(path), Path(path).parent):
+        descriptor = os.open(each, os.O_RDONLY)
+        try:
+            os.fsync(descriptor)
+        except OSError as error:
+            if error.errno not in (errno.EINVAL, errno.ENOTSUP):  # some file systems cannot sync a folder
+                raise
+        finally:
+            os.close(descriptor)
 
 
 class Destination:
     """A folder that objects are written below, and never beside, whatever their keys are and links there say."""
 
-    def __init__(self, root: str, *, makes: bool = True, folds: bool | None = None) -> None:
-        """`makes`: whether folders are made. `folds`: whether `A` and `a` are one name there; None finds out."""
+    def __init__(self, root: str, *, makes: bool = True, folds: bool | None = None, follows_links: bool = True) -> None:
+        """`makes`: whether folders are made. `folds`: whether `A` and `a` are one name there; None finds out.
+        `follows_links`: whether to write through a link to another folder below the root, so two names can be one."""
+        self._follows_links = follows_links
         self._root = Path(root)
         self._checked_folder = lru_cache(maxsize=10_000)(self._made)
         self._makes = makes
@@ -81,6 +149,8 @@ class Destination:
         folder = self._root.joinpath(*folders)
         if not folder.resolve().is_relative_to(self._root.resolve()):
             raise CommandFailed(f"{shown(str(folder))} is a link out of the target folder")
+        if not self._follows_links and folder.resolve() != self._root.resolve().joinpath(*folders):
+            raise CommandFailed(f"{shown(str(folder))} is behind a link, so another object could get the same file")
         if not self._makes:
             return folder
         try:

@@ -1,50 +1,149 @@
-"""Objects from one place in a store to another: by the store itself, or through this machine between two of them."""
+"""Objects to objects: copied by the store itself, or through this machine between two stores or accounts."""
 
 from __future__ import annotations
 
+import tempfile
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from typing import Final
+from urllib.parse import quote, urlencode
 
+from anvil_site.s3client.connection import Reply
+from anvil_site.s3client.failures import CommandFailed, Hopeless, Refused
 from anvil_site.s3client.part_plan import SMALL_BYTES, Span, spans
-from anvil_site.s3client.store import Place, Store, StoredObject, StoredPart
+from anvil_site.s3client.store import LINK_HEADER, Place, Store, StoredObject, StoredPart, Upload
 from anvil_site.s3client.transfers.download import Downloader, read_span
-from anvil_site.s3client.transfers.upload import IN_PARTS, Advance, Uploader
+from anvil_site.s3client.transfers.upload import IN_PARTS, Advance, Uploader, Written
 
-_LARGEST_COPY_BYTES: Final = 5 << 30
-"""That S3 makes in one request."""
-_KEPT: Final = ("content-type", "content-encoding", "content-language", "content-disposition", "cache-control")
+LARGEST_COPY_BYTES: Final = 5 << 30
+"""The most that S3 copies in one request."""
+_KEPT: Final = frozenset(
+    (
+        *("cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires"),
+        "x-amz-website-redirect-location",
+    )
+)
+_UNPACKING: Final = ("x-amz-meta-snowball-auto-extract", "x-amz-meta-minio-snowball-")
+"""Prefixes of metadata that Anvil and MinIO take as a command when it comes with an upload."""
+_WITHOUT_TAGS: Final = "add --no-tags to copy it without them"
 
 
-def relay(
-    source: Store, place: Place, found: StoredObject, uploader: Uploader, target: Place, *, advance: Advance
-) -> None:
-    store = uploader.store
-    is_one_store = source.connection.endpoint.url == store.connection.endpoint.url
-    if is_one_store and found.size <= _LARGEST_COPY_BYTES:
-        store.copy(place, target)
-        advance(found.size)
-        return
-    _, description = source.head(place)
-    headers = {
-        name.lower(): value
-        for name, value in description.headers.items()
-        if name.lower() in _KEPT or name.lower().startswith("x-amz-meta-")
-    }
+@dataclass(frozen=True, slots=True)
+class Relay:
+    source: Store
+    uploader: Uploader
+    advance: Advance
+    notice: Callable[[str], None]
+    content_type: str = ""
+    """Replaces the type of the source."""
+    copies_tags: bool = True
 
-    if found.size <= SMALL_BYTES:
-        uploader.whole(Downloader(source, uploader.workers).small(place, found), target, headers, advance)
-        return
-    upload = store.start_upload(target, {**headers, **IN_PARTS})
+    def copy(self, place: Place, found: StoredObject, target: Place, description: Reply | None = None) -> Written:
+        """Copy the object only if it still has the ETag of `found`. `description` is its reply to HEAD, if known."""
+        # Endpoints compare by URL, region and credential: the target's credential must also read the source.
+        is_one_account = self.source.connection.endpoint == self.uploader.store.connection.endpoint
+        if is_one_account and (found.size or not place.key.endswith("/")):  # SeaweedFS cannot copy a folder marker
+            try:
+                return self._copy(place, found, target, description, is_server_side=True)
+            except Refused as error:
+                # SeaweedFS also fails the condition for an unchanged multipart object. GET checks it correctly.
+                if error.http_status != 412:
+                    raise
+        return self._copy(place, found, target, description, is_server_side=False)
 
-    def send(span: Span) -> StoredPart:
-        if is_one_store:
-            part = store.copy_part(place, upload, span)
+    def _copy(
+        self, place: Place, found: StoredObject, target: Place, description: Reply | None, *, is_server_side: bool
+    ) -> Written:
+        store = self.uploader.store
+        is_one_request = is_server_side and found.size <= LARGEST_COPY_BYTES
+        if description is None and (not is_one_request or self.content_type):
+            description = self.source.head(place)[1]
+        if is_one_request:
+            headers = {} if self.copies_tags else {"x-amz-tagging-directive": "REPLACE"}
+            if description is not None and self.content_type:
+                headers |= {**self._attributes(description), "x-amz-metadata-directive": "REPLACE"}
+            etag = store.copy(place, target, found.etag, headers)
+            self.advance(found.size)
+            return Written(found.size, etag)
+        assert description is not None
+        headers, tags = self._attributes(description), self._tags(place, description)
+        if tags:
+            headers["x-amz-tagging"] = urlencode(tags, quote_via=quote)
+        if found.size <= SMALL_BYTES:
+            body = Downloader(self.source, self.uploader.workers).small(place, found)
+            written = self.uploader.whole(body, target, headers, self.advance)
         else:
-            part = uploader.part(upload, span.number, read_span(source, place, found, span))
-        advance(span.length)
-        return part
+            checksum = {} if is_server_side else IN_PARTS  # MinIO cannot add a checksum to a part that it copies
+            written = self._in_parts(place, found, store.start_upload(target, headers | checksum), is_server_side)
+        if tags:
+            self._require_tags(target, tags)
+        return written
 
+    def _in_parts(self, place: Place, found: StoredObject, upload: Upload, is_server_side: bool) -> Written:
+        def send(span: Span) -> StoredPart:
+            if is_server_side:
+                part = self.uploader.store.copy_part(place, upload, span, found.etag)
+            elif span.length <= SMALL_BYTES:
+                part = self.uploader.part(upload, span.number, read_span(self.source, place, found, span))
+            else:
+                return self._through_file(place, found, upload, span)
+            self.advance(span.length)
+            return part
+
+        try:
+            return self.uploader.complete(upload, self.uploader.workers.parts(send, spans(found.size)))
+        except BaseException:
+            self.uploader.abort(upload)
+            raise
+
+    def _through_file(self, place: Place, found: StoredObject, upload: Upload, span: Span) -> StoredPart:
+        """Relay one part of a very large object, which can have up to 5 GiB, without holding it in memory."""
+        end = span.start + span.length
+        with tempfile.TemporaryFile() as file:
+            for start in range(span.start, end, SMALL_BYTES):
+                file.write(read_span(self.source, place, found, Span(1, start, min(SMALL_BYTES, end - start))))
+            file.flush()
+            return self.uploader.file_part(upload, file.fileno(), span._replace(start=0), self.advance)
+
+    def _attributes(self, description: Reply) -> dict[str, str]:
+        """Return the headers that give a copy the attributes of its source, without metadata that is a command."""
+        headers = {}
+        for spelled, value in description.headers.items():
+            name = spelled.lower()
+            if name == LINK_HEADER:
+                self.notice(f"copied as an ordinary object, without the metadata anvil-link = {value!r}")
+            elif name.startswith(_UNPACKING):
+                self.notice(f"copied without the metadata {name.removeprefix('x-amz-meta-')}, which would unpack it")
+            elif name in _KEPT or name.startswith("x-amz-meta-"):
+                headers[name] = _as_sent(value)
+        if self.content_type:
+            headers["content-type"] = self.content_type
+        return headers
+
+    def _tags(self, place: Place, description: Reply) -> dict[str, str]:
+        if not self.copies_tags or description.header("x-amz-tagging-count") in ("", "0"):
+            return {}
+        try:
+            return self.source.tags(place)
+        except Hopeless:
+            raise
+        except Refused as error:
+            raise CommandFailed(f"its tags cannot be read ({error}): {_WITHOUT_TAGS}") from error
+
+    def _require_tags(self, target: Place, tags: Mapping[str, str]) -> None:
+        """Garage accepts tags and drops them. A store that only denies reading them has stored them."""
+        try:
+            if self.uploader.store.tags(target) == tags:
+                return
+        except Refused as error:
+            if error.http_status == 403:
+                return
+        raise CommandFailed(f"the content was copied, but the target did not keep the tags: {_WITHOUT_TAGS}")
+
+
+def _as_sent(value: str) -> str:
+    """Headers are read as Latin-1 but written as UTF-8, so the bytes of a UTF-8 value must be decoded first."""
     try:
-        store.complete_upload(upload, uploader.workers.parts(send, spans(found.size)))
-    except BaseException:
-        store.abort_upload(upload)
-        raise
+        return value.encode("latin-1").decode()
+    except UnicodeError:
+        return value

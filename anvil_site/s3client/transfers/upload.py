@@ -1,7 +1,7 @@
-"""Files and streams to objects. An upload in parts that breaks off goes on where it was, when it is asked for again.
+"""Files and streams to objects. An interrupted multipart upload resumes when the same command is run again.
 
-Which upload that is stands in a file of the user's; which parts have arrived is what the store says, and each is
-compared with the file once more.
+The upload ID is kept in a file of the user's. The store says which parts have arrived, and each is compared with the
+file again.
 """
 
 from __future__ import annotations
@@ -10,24 +10,36 @@ import hashlib
 import json
 import os
 import tempfile
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import BinaryIO, Final
+from typing import BinaryIO, Final, NamedTuple
 
 from anvil_site.s3client import checksums
-from anvil_site.s3client.connection import BLOCK_BYTES
 from anvil_site.s3client.failures import CommandFailed, NotThere
 from anvil_site.s3client.part_plan import LARGEST_OBJECT_BYTES, MOST_PARTS, SMALL_BYTES, Span, spans
 from anvil_site.s3client.store import Place, Store, StoredPart, Upload
+from anvil_site.s3client.transfers.fingerprints import Fingerprint, blocks
 from anvil_site.s3client.transfers.locks import locked_file
 from anvil_site.s3client.transfers.workers import Workers
 
 Advance = Callable[[int], None]
-"""Told of bytes as they go; fewer than none where some must go again."""
+"""Reports progress in bytes. The count is negative when bytes must be sent again."""
 _STREAMED_AT_ONCE: Final = 4
 """Parts of a stream in memory."""
+_ATTEMPTS_FOR_CHANGING_FILE: Final = 3
 IN_PARTS: Final = {"x-amz-checksum-algorithm": "CRC32", "x-amz-checksum-type": "FULL_OBJECT"}
+
+
+class Written(NamedTuple):
+    """An object that the store has acknowledged."""
+
+    size: int
+    etag: str
+
+
+class _FileChanged(Exception):
+    """The file no longer has the content that was sent."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,30 +47,31 @@ class Uploader:
     store: Store
     workers: Workers
     state: Path
-    """Folder for what is known of unfinished uploads."""
+    """The folder for the IDs of unfinished uploads."""
+    sends_md5: bool = False
+    """Whether to add Content-MD5, which costs time but is verified even by stores that ignore the CRC-32."""
 
-    def file(self, path: str, place: Place, headers: Mapping[str, str], advance: Advance) -> None:
-        with open(path, "rb", buffering=0) as file:
-            found = os.fstat(file.fileno())
-            if found.st_size <= SMALL_BYTES:
-                self.whole(file.read(), place, headers, advance)
-                return
-            if found.st_size > LARGEST_OBJECT_BYTES:
-                raise CommandFailed(f"{path} has {found.st_size} bytes; an object has at most {LARGEST_OBJECT_BYTES}")
-            source = (self.store.connection.endpoint.url, place, str(Path(path).resolve()))
-            name = hashlib.sha256(json.dumps(source).encode()).hexdigest()[:32]
-            try:
-                self.state.mkdir(mode=0o700, parents=True, exist_ok=True)
-            except OSError:  # as in a container without a home: the upload goes on only as long as it lasts
-                with tempfile.TemporaryFile(buffering=0) as record:
-                    self._large(file, place, headers, advance, record)
-                return
-            with locked_file(self.state / name, f"another process uploads {path}") as record:
-                self._large(file, place, headers, advance, record)
-                (self.state / name).unlink()
+    def file(
+        self, path: str, place: Place, headers: Mapping[str, str], advance: Advance
+    ) -> tuple[Written, Fingerprint]:
+        """Upload a regular file, and upload it again if it changes meanwhile."""
+        for _ in range(_ATTEMPTS_FOR_CHANGING_FILE):
+            with open(path, "rb", buffering=0) as file:
+                status = os.fstat(file.fileno())
+                source = _OpenFile(path, file, status.st_size, Fingerprint(path, status))
+                try:
+                    written = self._once(source, place, headers, advance)
+                    source.require_unchanged()
+                except _FileChanged:
+                    advance(-source.size)
+                    continue
+            return written, source.fingerprint
+        raise CommandFailed(
+            "the file keeps changing during its upload, so the object may be outdated: copy it again when it is at rest"
+        )
 
     def stream(self, file: BinaryIO, place: Place, headers: Mapping[str, str], advance: Advance) -> None:
-        """Its length shows at its end. Parts grow, so that the largest object fits into as many as there may be."""
+        """Upload input of unknown length. Parts grow, so that a very large stream fits into the allowed number."""
         block = file.read(SMALL_BYTES)
         if len(block) < SMALL_BYTES:
             self.whole(block, place, headers, advance)
@@ -72,32 +85,84 @@ class Uploader:
 
         try:
             parts = list(self.workers.in_order(send, enumerate(_growing(file, block), 1), ahead=_STREAMED_AT_ONCE))
-            self.store.complete_upload(upload, parts)
+            self.complete(upload, parts)
         except BaseException:
-            self.store.abort_upload(upload)
+            self.abort(upload)
             raise
 
-    def whole(self, body: bytes, place: Place, headers: Mapping[str, str], advance: Advance) -> None:
-        crc = checksums.CRC32
-        self.store.put(place, body, len(body), {**headers, crc.header: crc.text(crc.of((body,)))})
-        advance(len(body))
+    def whole(self, body: bytes, place: Place, headers: Mapping[str, str], advance: Advance) -> Written:
+        return self._put(body, _crc32(body), place, headers, advance)
 
     def part(self, upload: Upload, number: int, body: bytes) -> StoredPart:
-        crc = checksums.for_uploads(len(body))
-        text = crc.text(crc.of((body,)))
-        etag = self.store.put_part(upload, number, body, len(body), {crc.header: text})
-        return StoredPart(number, len(body), etag, text)
+        crc32 = _crc32(body)
+        etag = self.store.put_part(upload, number, body, len(body), self._checks(crc32, (body,)))
+        return StoredPart(number, len(body), etag, crc32)
+
+    def file_part(
+        self, upload: Upload, descriptor: int, span: Span, advance: Advance, old: StoredPart | None = None
+    ) -> StoredPart:
+        """Upload a span of an open file, unless `old`, the part that the store already has, is identical."""
+        crc = checksums.for_uploads(os.fstat(descriptor).st_size)
+        crc32 = crc.text(crc.of(blocks(descriptor, span)))
+        if old is not None and old.size == span.length and _is_same(old, crc32, descriptor, span):
+            advance(span.length)
+            return StoredPart(span.number, span.length, old.etag, crc32)
+        body, checks = _Counted(descriptor, span, advance), self._checks(crc32, blocks(descriptor, span))
+        etag = self.store.put_part(upload, span.number, body.blocks, span.length, checks)
+        return StoredPart(span.number, span.length, etag, crc32)
+
+    def complete(self, upload: Upload, parts: Sequence[StoredPart]) -> Written:
+        """A retry after a lost reply finds no upload. It counts as done only if the object consists of these parts."""
+        size = sum(part.size for part in parts)
+        try:
+            return Written(size, (self.store.complete_upload(upload, parts).findtext("ETag") or "").strip('"'))
+        except NotThere as error:
+            found = self.store.find(upload.place)
+            expected = Written(size, checksums.multipart_etag(part.etag for part in parts))
+            if found is None or (found.size, found.etag) != expected:
+                raise CommandFailed(f"the upload was aborted in the store ({error}): run the command again") from error
+            return expected
+
+    def abort(self, upload: Upload) -> None:
+        try:
+            self.store.abort_upload(upload)
+        except NotThere:
+            return
+
+    def _once(self, source: _OpenFile, place: Place, headers: Mapping[str, str], advance: Advance) -> Written:
+        if source.size <= SMALL_BYTES:
+            body = source.file.read()
+            crc32 = _crc32(body)
+            source.fingerprint.record([(Span(1, 0, len(body)), crc32)])
+            return self._put(body, crc32, place, headers, advance)
+        if source.size > LARGEST_OBJECT_BYTES:
+            raise CommandFailed(f"the file has {source.size} bytes; an object has at most {LARGEST_OBJECT_BYTES}")
+        identity = (self.store.connection.endpoint.url, place, str(Path(source.path).resolve()), dict(headers))
+        name = hashlib.sha256(json.dumps(identity).encode()).hexdigest()[:32]
+        try:
+            self.state.mkdir(mode=0o700, parents=True, exist_ok=True)
+        except OSError:  # as in a container without a home: the upload cannot be resumed
+            with tempfile.TemporaryFile(buffering=0) as record:
+                return self._large(source, place, headers, advance, record)
+        with locked_file(self.state / name, f"another process uploads {source.path}") as record:
+            written = self._large(source, place, headers, advance, record)
+            (self.state / name).unlink()
+        return written
+
+    def _put(self, body: bytes, crc32: str, place: Place, headers: Mapping[str, str], advance: Advance) -> Written:
+        reply = self.store.put(place, body, len(body), {**headers, **self._checks(crc32, (body,))})
+        advance(len(body))
+        return Written(len(body), reply.header("etag").strip('"'))
+
+    def _checks(self, crc32: str, content: Iterable[bytes]) -> dict[str, str]:
+        headers = {checksums.CRC32.header: crc32}
+        if self.sends_md5:
+            headers["content-md5"] = checksums.content_md5(content)
+        return headers
 
     def _large(
-        self,
-        file: BinaryIO,
-        place: Place,
-        headers: Mapping[str, str],
-        advance: Advance,
-        record: BinaryIO,
-    ) -> None:
-        descriptor = file.fileno()
-        size = os.fstat(descriptor).st_size
+        self, source: _OpenFile, place: Place, headers: Mapping[str, str], advance: Advance, record: BinaryIO
+    ) -> Written:
         upload = Upload(place, record.read().decode())
         there: dict[int, StoredPart] = {}
         if upload.identifier:
@@ -111,38 +176,41 @@ class Uploader:
             record.truncate()
             record.write(upload.identifier.encode())
             record.flush()
-        crc = checksums.for_uploads(size)
+        descriptor, cut = source.file.fileno(), spans(source.size)
+        parts = self.workers.parts(
+            lambda span: self.file_part(upload, descriptor, span, advance, there.get(span.number)), cut
+        )
+        source.fingerprint.record([(span, part.crc32) for span, part in zip(cut, parts, strict=True)])
+        source.require_unchanged()  # a mix of old and new parts must never become an object
+        return self.complete(upload, parts)
 
-        def send(span: Span) -> StoredPart:
-            value = crc.of(_blocks(descriptor, span))
-            text, old = crc.text(value), there.get(span.number)
-            if old is not None and old.size == span.length and _is_same(old, text, descriptor, span):
-                advance(span.length)
-                return old
-            body = _Counted(descriptor, span, advance)
-            etag = self.store.put_part(upload, span.number, body.blocks, span.length, {crc.header: text})
-            return StoredPart(span.number, span.length, etag, text)
 
-        parts = self.workers.parts(send, spans(size))
-        try:
-            self.store.complete_upload(upload, parts)
-        except NotThere:  # when it was asked for a second time because no answer came to the first
-            if (found := self.store.find(place)) is None or not found.etag.endswith(f"-{len(parts)}"):
-                raise
+@dataclass(frozen=True, slots=True)
+class _OpenFile:
+    path: str
+    file: BinaryIO
+    size: int
+    fingerprint: Fingerprint
+
+    def require_unchanged(self) -> None:
+        if not self.fingerprint.is_current():
+            raise _FileChanged
+
+
+def _crc32(body: bytes) -> str:
+    crc = checksums.for_uploads(len(body))
+    return crc.text(crc.of((body,)))
 
 
 def _is_same(old: StoredPart, crc32: str, descriptor: int, span: Span) -> bool:
-    """The file may have changed since. Stores that keep no CRC name the MD5."""
+    """The file may have changed since the part was sent. A store that keeps no CRC gives the MD5 as the ETag."""
     if old.crc32:
         return old.crc32 == crc32
-    digest = hashlib.md5(usedforsecurity=False)
-    for block in _blocks(descriptor, span):
-        digest.update(block)
-    return digest.hexdigest() == old.etag.strip('"')
+    return checksums.md5(blocks(descriptor, span)).hex() == old.etag.strip('"')
 
 
 class _Counted:
-    """The bytes of a part, for each attempt anew."""
+    """Produces the bytes of a part for each attempt, and reports the progress."""
 
     def __init__(self, descriptor: int, span: Span, advance: Advance) -> None:
         self._descriptor, self._span, self._advance = descriptor, span, advance
@@ -151,29 +219,16 @@ class _Counted:
     def blocks(self) -> Iterator[bytes]:
         self._advance(-self._sent)
         self._sent = 0
-        for block in _blocks(self._descriptor, self._span):
+        for block in blocks(self._descriptor, self._span):
             yield block
             self._sent += len(block)
             self._advance(len(block))
 
 
 def _growing(file: BinaryIO, block: bytes) -> Iterator[bytes]:
-    """`block` and all that follows it."""
+    """Yield `block` and all that follows it."""
     for number in range(1, MOST_PARTS + 1):
         yield block
         if not (block := file.read(SMALL_BYTES << number // 1500)):
             return
     raise CommandFailed("the input is too large for one object")
-
-
-def _blocks(descriptor: int, span: Span) -> Iterator[bytes]:
-    position, end = span.start, span.start + span.length
-    while position < end:
-        try:
-            block = os.pread(descriptor, min(BLOCK_BYTES, end - position), position)
-        except OSError as error:  # no fault of the connection: to ask again would not help
-            raise CommandFailed(f"the file cannot be read: {error}") from error
-        if not block:
-            raise CommandFailed("the file became shorter while it was read")
-        position += len(block)
-        yield block

@@ -28,6 +28,11 @@ class Workers:
         self._parts = ThreadPoolExecutor(count, "parts")
         self._piped = ThreadPoolExecutor(1, "pipeline")
 
+    def close(self) -> None:
+        """Wait for the work in progress, and end the threads."""
+        for pool in (self._files, self._piped, self._parts):
+            pool.shutdown()
+
     def parts(self, work: Callable[[Item], Result], items: Iterable[Item]) -> list[Result]:
         """In the order of the items. The first failure ends what has not begun."""
         futures = [self._parts.submit(work, item) for item in items]

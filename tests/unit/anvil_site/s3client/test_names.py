@@ -9,7 +9,8 @@ import pytest
 
 from anvil_site.s3client.failures import CommandFailed
 from anvil_site.s3client.names import file_steps, key_of, other_spellings, shown
-from anvil_site.s3client.transfers.local_files import Destination, files_below
+from anvil_site.s3client.patterns import Chosen
+from anvil_site.s3client.transfers.local_files import Destination, Gap, files_below
 
 
 @pytest.mark.parametrize("key", ["../x", "a/../../x", "/etc/passwd", "a//b", "./a", "a/..", "", "a\0b", "ü" * 128])
@@ -91,7 +92,7 @@ def test_files_come_in_the_order_of_keys(tmp_path: Path) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(name)
     (tmp_path / "loop").symlink_to(tmp_path)
-    left_out: list[tuple[str, bool]] = []
-    found = files_below(str(tmp_path), lambda text, is_fault: left_out.append((text, is_fault)))
+    gaps: list[tuple[str, Gap]] = []
+    found = files_below(str(tmp_path), Chosen(()), lambda text, gap: gaps.append((text.split(" is ")[0], gap)))
     assert [entry.name for entry in found] == sorted(names)
-    assert [(text.split(" is ")[0], is_fault) for text, is_fault in left_out] == [(str(tmp_path / "loop"), False)]
+    assert gaps == [(str(tmp_path / "loop"), Gap.LINK)]

@@ -9,7 +9,7 @@ import pytest
 from anvil_site.s3client.comparison import Entry, is_newer, pairs
 from anvil_site.s3client.failures import UsageMistaken
 from anvil_site.s3client.part_plan import LARGEST_OBJECT_BYTES, MOST_PARTS, SMALL_BYTES, spans
-from anvil_site.s3client.patterns import Rule, chosen
+from anvil_site.s3client.patterns import Chosen, Rule
 from anvil_site.s3client.places import Local, Remote, location
 from anvil_site.s3client.store import Place
 
@@ -27,7 +27,33 @@ NAMES = ["a.jpg", "b.txt", "node_modules/x.js", "sub/c.jpg"]
     ],
 )
 def test_patterns(rules: list[Rule], left: list[str]) -> None:
-    assert list(filter(chosen(rules), NAMES)) == left
+    assert list(filter(Chosen(rules), NAMES)) == left
+
+
+@pytest.mark.parametrize(
+    ("pattern", "matched", "unmatched"),
+    [
+        ("logs/", "a/logs/x", "a/logs"),
+        ("/logs", "logs/x", "a/logs/x"),
+        ("./logs", "logs", "a/logs"),
+        ("a/logs", "a/logs/x/y", "a/logs2/x"),
+        ("a/**/x", "a/x", "b/a/x"),
+        ("photos [2020]", "photos [2020]/x", "photos [2021]/x"),
+        ("\u00fc", "u\u0308/x", "u/x"),
+    ],
+)
+def test_what_a_pattern_matches(pattern: str, matched: str, unmatched: str) -> None:
+    assert list(filter(Chosen([Rule(True, pattern)]), (matched, unmatched))) == [matched]
+
+
+def test_an_excluded_folder_is_entered_only_for_a_later_include() -> None:
+    assert not Chosen([Rule(False, "a/*")]).reaches_into("a")
+    assert Chosen([Rule(False, "a/*.log")]).reaches_into("a")
+    assert Chosen([Rule(False, "a"), Rule(True, "*.jpg")]).reaches_into("a")
+
+
+def test_the_largest_object_is_that_of_s3() -> None:
+    assert [span.length for span in spans(LARGEST_OBJECT_BYTES)] == [5 << 30] * 10_000
 
 
 @pytest.mark.parametrize("size", [1, SMALL_BYTES + 1, 1 << 40, LARGEST_OBJECT_BYTES])

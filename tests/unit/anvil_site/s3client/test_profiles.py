@@ -35,7 +35,7 @@ credential_process = PYTHON -c "print('{\\"Version\\": 1, \\"AccessKeyId\\": \\"
 
 [profile role]
 role_arn = arn:aws:iam::1:role/x
-source_profile = work
+source_profile = nobody
 
 [profile half]
 aws_access_key_id = one
@@ -68,7 +68,12 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
     (tmp_path / ".aws" / "config").write_text(CONFIG)
     (tmp_path / ".aws" / "credentials").write_text(KEYS)
     monkeypatch.chdir(tmp_path)
-    return {"HOME": str(tmp_path), "PATH": "", "AWS_EC2_METADATA_DISABLED": "true"}
+    variables = {"HOME": str(tmp_path), "AWS_EC2_METADATA_DISABLED": "true"}
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        monkeypatch.delenv(name)
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    return variables
 
 
 @pytest.mark.parametrize(
@@ -84,28 +89,25 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
         ({"AWS_ENDPOINT_URL": "https://all.example", "AWS_ENDPOINT_URL_S3": "https://s3.example"}, ""),
         ({"AWS_PROFILE": "work", "AWS_DEFAULT_REGION": "us-9"}, ""),
         ({"AWS_PROFILE": "default", "AWS_CONFIG_FILE": "/nowhere"}, ""),
+        ({"HOME": "/nowhere", "AWS_ENDPOINT_URL": "https://plain.example", **ENVIRONMENT_KEYS}, ""),
     ],
 )
 def test_endpoint_region_and_key_are_botocores(
     environment: Mapping[str, str], profile: str, home: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for name in [name for name in os.environ if name.startswith("AWS_")]:
-        monkeypatch.delenv(name)
-    for name, value in (home | dict(environment)).items():
+    for name, value in environment.items():
         monkeypatch.setenv(name, value)
     theirs = botocore.session.Session(profile=profile or None)
     client = theirs.create_client("s3", region_name=theirs.get_config_variable("region") or "us-east-1")
     keys = theirs.get_credentials().get_frozen_credentials()
     found = endpoint_of_environment(home | dict(environment), profile)
-    region = client.meta.region_name
-    url = client.meta.endpoint_url.replace("https://s3.amazonaws.com", f"https://s3.{region}.amazonaws.com")
-    assert found == Endpoint(url, region, Credential(keys.access_key, keys.secret_key, keys.token or ""))
+    credential = Credential(keys.access_key, keys.secret_key, keys.token or "")
+    assert found == Endpoint(client.meta.endpoint_url, client.meta.region_name, credential)
 
 
 def test_the_source_of_a_key_is_named(home: dict[str, str]) -> None:
-    folder = Path(home["HOME"]) / ".aws"
-    assert endpoint_of_environment(home, "work").key_source == f"the profile 'work' in {folder / 'credentials'}"
-    assert endpoint_of_environment(home, "in quotes").key_source == f"the profile 'in quotes' in {folder / 'config'}"
+    assert endpoint_of_environment(home, "work").key_source == "the profile 'work' (shared-credentials-file)"
+    assert endpoint_of_environment(home, "in quotes").key_source == "the profile 'in quotes' (config-file)"
     assert endpoint_of_environment(home | ENVIRONMENT_KEYS).key_source == "AWS_ACCESS_KEY_ID in the environment"
 
 
@@ -120,9 +122,9 @@ def test_the_node_here_goes_before_a_profile_that_nobody_chose(home: dict[str, s
     ("profile", "said"),
     [
         ("nobody", "no profile 'nobody' in "),
-        ("role", "gets its keys by role_arn: .*export-credentials --format env --profile role"),
-        ("half", "the profile 'half' .* needs both"),
-        ("lost", r"no section \[services nowhere\]"),
+        ("role", 'source_profile "nobody" .* does not exist'),
+        ("half", "missing: aws_secret_access_key"),
+        ("lost", '"nowhere" services configuration does not exist'),
     ],
 )
 def test_what_a_profile_lacks_is_said(profile: str, said: str, home: dict[str, str]) -> None:
@@ -132,5 +134,5 @@ def test_what_a_profile_lacks_is_said(profile: str, said: str, home: dict[str, s
 
 def test_a_damaged_file_is_named(home: dict[str, str]) -> None:
     (Path(home["HOME"]) / ".aws" / "config").write_text("no heading = 1\n")
-    with pytest.raises(UsageMistaken, match=r"\.aws/config cannot be read"):
+    with pytest.raises(UsageMistaken, match=r"Unable to parse .*\.aws/config"):
         endpoint_of_environment(home)

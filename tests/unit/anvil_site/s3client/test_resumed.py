@@ -9,6 +9,7 @@ from email.message import Message
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
+from xml.etree.ElementTree import Element
 
 import pytest
 
@@ -46,8 +47,9 @@ class MemoryStore:
         self.kept[number] = (StoredPart(number, size, "etag", headers["x-amz-checksum-crc32"]), b"".join(body()))
         return "etag"
 
-    def complete_upload(self, upload: Upload, parts: list[StoredPart]) -> None:
+    def complete_upload(self, upload: Upload, parts: list[StoredPart]) -> Element:
         self.completed = b"".join(self.kept[part.number][1] for part in parts)
+        return Element("CompleteMultipartUploadResult")
 
     def head(self, place: Place) -> tuple[StoredObject, Reply]:
         return StoredObject("key", len(CONTENT), 1.0, "e"), Reply(200, cast(http.client.HTTPMessage, Message()), b"")

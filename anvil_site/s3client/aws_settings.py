@@ -1,0 +1,190 @@
+"""The settings that aws-cli would use, resolved by botocore: credentials, region, bucket URLs, CA bundle and attempts.
+
+Importing botocore takes longer than a small command does, so it is loaded only when a setting can differ from its
+default. Botocore reads the variables that this module does not pass on from the environment of the process.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from functools import cached_property
+from pathlib import Path
+from typing import Any, Final, NoReturn
+
+from anvil_site.s3client.failures import Hopeless, UsageMistaken
+from dataplane.crypto.request_signing import Credential
+
+DEFAULT_ATTEMPTS: Final = 5
+_ROLE_PROVIDERS: Final = ("assume-role", "assume-role-with-web-identity", "sso")
+_CREDENTIAL_VARIABLES: Final = ("AWS_WEB_IDENTITY_", "AWS_CONTAINER_", "AWS_CREDENTIAL_", "AWS_SECURITY_TOKEN")
+
+
+class _UrlResolved(Exception):
+    """Stops a botocore request before it is sent. The argument is its URL."""
+
+
+class AwsSettings:
+    """Safe to share between threads."""
+
+    def __init__(self, environment: Mapping[str, str], profile: str = "", *, reads_files: bool = True) -> None:
+        """`profile` is the value of `--profile`. Without `reads_files`, profiles and `~/.aws` are ignored."""
+        self._environment = environment
+        self._explicit_profile = profile
+        self._lock = threading.RLock()
+        self._clients: dict[tuple[str | None, str], Any] = {}
+        self._directory = Path(environment.get("HOME") or "~").expanduser() / ".aws"
+        self.profile = ""
+        self._config_file = self._credentials_file = os.devnull
+        if reads_files:
+            self.profile = profile or environment.get("AWS_DEFAULT_PROFILE") or environment.get("AWS_PROFILE") or ""
+            self._config_file = self._path("AWS_CONFIG_FILE", "config")
+            self._credentials_file = self._path("AWS_SHARED_CREDENTIALS_FILE", "credentials")
+
+    def region(self) -> str:
+        variable = self._environment.get("AWS_REGION") or self._environment.get("AWS_DEFAULT_REGION")
+        return variable or self._setting("region") or ""
+
+    def ca_bundle(self) -> str:
+        """Return the file of trusted certificates, or an empty string for those of the system."""
+        variables = self._environment
+        found = variables.get("AWS_CA_BUNDLE") or self._setting("ca_bundle") or variables.get("REQUESTS_CA_BUNDLE")
+        return found or ""
+
+    def max_attempts(self) -> int:
+        with self._using_botocore():
+            configured = self._session.get_config_variable("max_attempts")
+        if configured is not None and configured < 1:
+            raise UsageMistaken(f"AWS_MAX_ATTEMPTS or max_attempts is {configured}: set it to 1 or more")
+        return configured or DEFAULT_ATTEMPTS
+
+    def uses_virtual_hosts(self) -> bool:
+        """Return whether the profile puts the bucket into the host name of a custom endpoint."""
+        options = self._setting("s3")
+        return isinstance(options, dict) and options.get("addressing_style") == "virtual"
+
+    def endpoint_url(self, region: str) -> str:
+        """Return the configured S3 endpoint, else that of AWS if a profile was chosen, else an empty string."""
+        variables = self._environment
+        url = variables.get("AWS_ENDPOINT_URL_S3") or variables.get("AWS_ENDPOINT_URL")
+        if url and not self._has_files and "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS" not in variables:
+            return url
+        if not url and not self._has_files:
+            return ""
+        with self._using_botocore():
+            if url and not self._session.get_config_variable("ignore_configured_endpoint_urls"):
+                return url
+            found: str = self._client(None, region).meta.endpoint_url
+            is_configured = url or {"endpoint_url", "services"} & self._session.get_scoped_config().keys()
+        return found if self.profile or is_configured else ""
+
+    def bucket_url(self, endpoint_url: str | None, region: str, bucket: str) -> str:
+        """Return the URL to which botocore would send requests for a bucket. None stands for AWS's own endpoints."""
+        with self._using_botocore():
+            try:
+                self._client(endpoint_url, region, configured_urls=False).head_bucket(Bucket=bucket)
+            except _UrlResolved as resolved:
+                return str(resolved.args[0]).rstrip("/")
+        raise AssertionError("the request is stopped before it is sent")
+
+    def credentials(self, *, instance_role: bool) -> CredentialSource | None:
+        """Search botocore's credential chain. It asks the instance metadata service only with `instance_role`, or
+        if the profile names that service as its `credential_source`."""
+        has_variables = any(name.startswith(_CREDENTIAL_VARIABLES) for name in self._environment)
+        if not (self._has_files or has_variables or instance_role):
+            return None
+        with self._using_botocore():
+            from botocore.utils import JSONFileCache  # noqa: PLC0415
+
+            chain = self._session.get_component("credential_provider")
+            if not instance_role:
+                chain.remove("iam-role")
+            for name in _ROLE_PROVIDERS:  # aws-cli's cache, so that an MFA code is not needed for every command
+                chain.get_provider(name).cache = JSONFileCache(str(self._directory / "cli" / "cache"))
+            found = self._session.get_credentials()
+        if found is None:
+            return None
+        return CredentialSource(found, f"the profile {self.profile or 'default'!r} ({found.method})")
+
+    def has_static_variables(self) -> bool:
+        """Return whether AWS_ACCESS_KEY_ID takes precedence and needs nothing from botocore."""
+        names = self._environment.keys()
+        is_set = self._environment.get("AWS_ACCESS_KEY_ID") or self._environment.get("AWS_SECRET_ACCESS_KEY")
+        return bool(is_set) and not self._explicit_profile and "AWS_SECURITY_TOKEN" not in names
+
+    def _path(self, variable: str, name: str) -> str:
+        return str(Path(self._environment.get(variable) or self._directory / name).expanduser())
+
+    @cached_property
+    def _has_files(self) -> bool:
+        return bool(self.profile) or Path(self._config_file).is_file() or Path(self._credentials_file).is_file()
+
+    def _setting(self, name: str) -> Any:
+        if not self._has_files:
+            return None
+        with self._using_botocore():
+            return self._session.get_config_variable(name)
+
+    @cached_property
+    def _session(self) -> Any:
+        from botocore.session import Session  # noqa: PLC0415
+
+        variables = {
+            "profile": (None, None, self.profile or None, None),
+            "config_file": (None, None, self._config_file, None),
+            "credentials_file": (None, None, self._credentials_file, None),
+            "region": ("region", ["AWS_REGION", "AWS_DEFAULT_REGION"], None, None),
+        }
+        session = Session(variables, profile=self._explicit_profile or None)
+        session.set_config_variable("defaults_mode", "legacy")  # the mode "auto" asks the instance metadata service
+        return session
+
+    def _client(self, endpoint_url: str | None, region: str, *, configured_urls: bool = True) -> Any:
+        """Return a client that only resolves URLs. It has no credentials and sends nothing."""
+        from botocore import UNSIGNED  # noqa: PLC0415
+        from botocore.config import Config  # noqa: PLC0415
+
+        key = (endpoint_url or (None if configured_urls else ""), region)
+        if key not in self._clients:
+            config = Config(signature_version=UNSIGNED, ignore_configured_endpoint_urls=not configured_urls or None)
+            client = self._session.create_client("s3", region, endpoint_url=endpoint_url, config=config)
+            client.meta.events.register_first("before-send.s3", _stop_with_url)
+            self._clients[key] = client
+        return self._clients[key]
+
+    @contextmanager
+    def _using_botocore(self) -> Iterator[None]:
+        """Serialize access to the session, which is not thread-safe, and translate its errors."""
+        from botocore.exceptions import BotoCoreError, ProfileNotFound  # noqa: PLC0415
+
+        try:
+            with self._lock:
+                yield
+        except ProfileNotFound as error:
+            files = f"{self._config_file} or {self._credentials_file}"
+            raise UsageMistaken(f"there is no profile {error.kwargs['profile']!r} in {files}") from error
+        except (BotoCoreError, ValueError, OSError) as error:
+            raise UsageMistaken(f"the AWS configuration cannot be used: {error}") from error
+
+
+class CredentialSource:
+    """Credentials from botocore, which renews temporary ones before they expire."""
+
+    def __init__(self, credentials: Any, description: str) -> None:
+        self._credentials = credentials
+        self.description = description
+
+    def current(self) -> Credential:
+        from botocore.exceptions import BotoCoreError, ClientError  # noqa: PLC0415
+
+        try:
+            frozen = self._credentials.get_frozen_credentials()
+        except (BotoCoreError, ClientError, OSError, RuntimeError, ValueError) as error:
+            raise Hopeless(f"cannot get credentials from {self.description}: {error}") from error
+        return Credential(frozen.access_key, frozen.secret_key, frozen.token or "")
+
+
+def _stop_with_url(request: Any, **_: object) -> NoReturn:
+    raise _UrlResolved(request.url)

@@ -1,0 +1,30 @@
+"""When a failed request is sent again, according to botocore's standard retry mode. Loaded at the first failure."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from botocore.awsrequest import AWSResponse
+from botocore.exceptions import HTTPClientError
+from botocore.model import OperationModel, ServiceModel
+from botocore.retries import standard
+
+from anvil_site.s3client.failures import Refused
+
+_OPERATION: Final = OperationModel({}, ServiceModel({}, "s3"))
+"""The rules for S3 are the same for all operations, so the large service model is not loaded."""
+
+
+def retry_delay(error: Exception, attempt: int, max_attempts: int) -> float | None:
+    """Return the seconds to wait after attempt number `attempt` failed, or None to give up."""
+    if isinstance(error, Refused):
+        response = AWSResponse("", error.http_status, {}, None)
+        # The reply to HEAD has no error code, and a 503 of S3 means SlowDown.
+        code = "SlowDown" if error.code.startswith("503 ") else error.code
+        context = standard.RetryContext(attempt, _OPERATION, {"Error": {"Code": code}}, response)
+    else:
+        context = standard.RetryContext(attempt, _OPERATION, caught_exception=HTTPClientError(error=error))
+    if not standard.StandardRetryConditions(max_attempts).is_retryable(context):
+        return None
+    throttling = standard.ThrottlingErrorDetector(standard.RetryEventAdapter())
+    return float(standard.ExponentialBackoff(throttling_detector=throttling).delay_amount(context))

@@ -1,0 +1,137 @@
+"""Where the requests for a bucket go: host, path, signing region, proxy and trusted certificates."""
+
+from __future__ import annotations
+
+import http.client
+import os
+import ssl
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, Final
+from urllib.parse import SplitResult, urlsplit
+
+from anvil_site.s3client.aws_settings import AwsSettings
+from anvil_site.s3client.endpoints import Endpoint, is_standard_aws_url
+from anvil_site.s3client.failures import UsageMistaken
+
+BLOCK_BYTES: Final = 1 << 20
+SILENCE_SECONDS: Final = 60.0
+
+
+@dataclass(frozen=True, slots=True)
+class Proxy:
+    address: SplitResult
+    headers: Mapping[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class Route:
+    scheme: str
+    host: str
+    base: str
+    """The path of the bucket. It is empty if the host name contains the bucket."""
+    region: str
+    proxy: Proxy | None
+
+    @property
+    def is_secure(self) -> bool:
+        return self.scheme == "https"
+
+
+class Router:
+    """Remembers the route of each bucket. Safe to share between threads."""
+
+    def __init__(self, endpoint: Endpoint) -> None:
+        self._endpoint = endpoint
+        self._routes: dict[str, Route] = {}
+        self.settings = endpoint.settings or AwsSettings(os.environ, reads_files=False)
+
+    def route(self, bucket: str) -> Route:
+        """An empty `bucket` stands for the endpoint itself."""
+        if (found := self._routes.get(bucket)) is None:
+            found = self._routes[bucket] = self._resolve(bucket, self._endpoint.region)
+        return found
+
+    def redirect(self, bucket: str, region: str) -> None:
+        """Send later requests for `bucket` to the region that the store has named."""
+        self._routes[bucket] = self._resolve(bucket, region)
+
+    def connect(self, route: Route) -> http.client.HTTPConnection:
+        """Return a connection that opens its socket when it is first used."""
+        options: dict[str, Any] = {"timeout": SILENCE_SECONDS, "blocksize": BLOCK_BYTES}
+        proxy = route.proxy
+        is_proxy_secure = proxy is not None and proxy.address.scheme == "https"
+        host = route.host if proxy is None else proxy.address.netloc.rpartition("@")[2]
+        if not route.is_secure and not is_proxy_secure:
+            return http.client.HTTPConnection(host, **options)
+        if proxy is None or not route.is_secure:
+            return http.client.HTTPSConnection(host, context=self._tls, **options)
+        if is_proxy_secure:
+            return _TlsTunnel(proxy, route.host, self._tls)
+        tunnel = http.client.HTTPSConnection(host, context=self._tls, **options)
+        tunnel.set_tunnel(route.host, headers=dict(proxy.headers))
+        return tunnel
+
+    @cached_property
+    def _tls(self) -> ssl.SSLContext:
+        bundle = self.settings.ca_bundle()
+        try:
+            if os.path.isdir(bundle):  # noqa: PTH112 - Path("") would be the current directory
+                return ssl.create_default_context(capath=bundle)
+            return ssl.create_default_context(cafile=bundle or None)
+        except OSError as error:
+            raise UsageMistaken(f"the CA bundle {bundle} cannot be read ({error}): check AWS_CA_BUNDLE") from error
+
+    def _resolve(self, bucket: str, region: str) -> Route:
+        endpoint = self._endpoint
+        url = f"{endpoint.url}/{bucket}" if bucket else endpoint.url
+        if bucket and is_standard_aws_url(endpoint.url) and (endpoint.settings or region != endpoint.region):
+            url = self.settings.bucket_url(None, region, bucket)
+        elif bucket and self.settings.uses_virtual_hosts():
+            url = self.settings.bucket_url(endpoint.url, region, bucket)
+        scheme, _, rest = url.partition("://")
+        host, slash, base = rest.partition("/")
+        return Route(scheme, host, slash + base, region, _proxy(scheme, host))
+
+
+class _TlsTunnel(http.client.HTTPSConnection):
+    """TLS to the store inside TLS to a proxy. urllib3 sets that up, because http.client cannot."""
+
+    def __init__(self, proxy: Proxy, host: str, context: ssl.SSLContext) -> None:
+        super().__init__(host, context=context)
+        self._proxy, self._tls = proxy, context
+
+    def connect(self) -> None:
+        from urllib3.connection import HTTPSConnection, ProxyConfig  # noqa: PLC0415
+        from urllib3.exceptions import HTTPError  # noqa: PLC0415
+
+        address = self._proxy.address
+        tunnel = HTTPSConnection(
+            address.hostname or "",
+            address.port or self.default_port,
+            timeout=SILENCE_SECONDS,
+            ssl_context=self._tls,
+            proxy_config=ProxyConfig(self._tls, False, None, None),
+        )
+        tunnel.set_tunnel(self.host, self.port, self._proxy.headers, "https")
+        try:
+            tunnel.connect()
+            self.sock, tunnel.sock = tunnel.sock, None
+        except HTTPError as error:
+            raise ConnectionError(str(error)) from error
+        finally:
+            tunnel.close()
+
+
+def _proxy(scheme: str, host: str) -> Proxy | None:
+    """Return the proxy in `https_proxy` or `http_proxy`, unless `no_proxy` names the host."""
+    if not (os.environ.get(f"{scheme}_proxy") or os.environ.get(f"{scheme.upper()}_PROXY")):
+        return None
+    from botocore.httpsession import ProxyConfiguration  # noqa: PLC0415 - slow to load, and few need it
+    from botocore.utils import get_environ_proxies  # noqa: PLC0415
+
+    url = f"{scheme}://{host}"
+    configuration = ProxyConfiguration(get_environ_proxies(url))
+    proxy_url = configuration.proxy_url_for(url)
+    return Proxy(urlsplit(proxy_url), configuration.proxy_headers_for(proxy_url)) if proxy_url else None
