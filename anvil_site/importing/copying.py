@@ -1,187 +1,199 @@
-"""One version from another store to this one, each byte compared with a checksum on the way.
-
-The copy is found by its id: one that is there is compared and not copied again.
-"""
+"""Writes one version to the target, in the same parts as at the source, and verifies its checksums on the way."""
 
 from __future__ import annotations
 
 import base64
 import hashlib
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
-from datetime import UTC, datetime
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
 from functools import partial
-from http.client import HTTPResponse
+from itertools import takewhile
 from typing import Final
-from urllib.parse import quote, urlencode
 
-from anvil_site.importing.versions import SourceVersion
-from anvil_site.s3client.connection import Reply
-from anvil_site.s3client.failures import CommandFailed, NotThere, Refused
-from anvil_site.s3client.part_plan import SMALL_BYTES, Span, part_bytes
-from anvil_site.s3client.store import Store, StoredPart, described, document_of
+from anvil_site.importing.attributes import Attributes
+from anvil_site.importing.context import Context
+from anvil_site.importing.documents import content_md5
+from anvil_site.importing.encryption import SSE, Encryption, uses_kms
+from anvil_site.importing.listing import Version, list_versions
+from anvil_site.importing.object_headers import LINK, Checksum, checksum_of, is_supported, stored_headers, text_of
+from anvil_site.importing.reading import BLOCK_BYTES, WITH_CHECKSUM, Part, Reader, part_count
+from anvil_site.s3client.connection import Body, Reply
+from anvil_site.s3client.failures import CommandFailed, Hopeless, NotThere, Refused
+from anvil_site.s3client.part_plan import spans
+from anvil_site.s3client.store import StoredPart, Upload, described
 from anvil_site.s3client.transfers.download import is_md5
-from anvil_site.s3client.transfers.workers import Workers
+from dataplane.guards import ImportedVersion
 from dataplane.lifecycle.replication import IMPORT_OF
+from dataplane.metadata.versions.import_header import write_import
+from dataplane.objects.multipart import multipart_etag
 
-_KEPT: Final = frozenset(
-    (
-        "content-type", "content-encoding", "content-language", "content-disposition", "cache-control", "expires",
-        "x-amz-website-redirect-location",
-    )
-)  # fmt: skip
-_MODE, _UNTIL, _HOLD = "x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date", "x-amz-object-lock-legal-hold"
-_READ_BYTES: Final = 8 << 20
-"""Of a large object at once: what each thread has in memory."""
+_LARGEST_PUT_BYTES: Final = 5 << 30
+_DAMAGED: Final = "the bytes from the source do not match its ETag; run the import again, then check the source"
+
+
+@dataclass(slots=True)
+class Copied:
+    etag: str = ""
+    changes: list[str] = field(default_factory=list)
+    left_out: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True)
+class _Transfer:
+    reader: Reader
+    reply: Reply
+    """The source's description of the version."""
+    headers: dict[str, str]
+    """For PutObject or CreateMultipartUpload."""
+    commit: dict[str, str]
+    """For the request that creates the version."""
+    result: Copied
 
 
 @dataclass(frozen=True, slots=True)
 class Copier:
-    source: Store
-    target: Store
-    workers: Workers
-    keeps_versions: bool
-    """Whether the bucket here has versioning."""
+    context: Context
+    encryption: Encryption
 
-    def copy(self, version: SourceVersion, advance: Callable[[int], None]) -> bool:
-        """False where it was there already. Raises `CommandFailed`, also where what is there is something else."""
-        if self._is_there(version):
-            return False
-        own = {IMPORT_OF: version.own_id}
+    def copy(self, version: Version, imported: ImportedVersion, attributes: Attributes) -> Copied:
+        """Raises `CommandFailed`; a `Refused` with status 412 means that either side changed since it was listed."""
+        target, commit, result = self.context.target, {IMPORT_OF: write_import(imported)}, Copied()
         if version.is_marker:
-            self.target.connection.ask("DELETE", f"/{version.place}", headers=own)
-            return True
-        if version.size <= SMALL_BYTES:
-            described_as, body = self._read(version, {})
-            digest = hashlib.md5(body, usedforsecurity=False)
-            if len(body) != version.size or (_has_md5(version, described_as) and digest.hexdigest() != version.etag):
-                raise CommandFailed("what arrived does not have the object's size and checksum: try again")
-            proof = {"content-md5": base64.b64encode(digest.digest()).decode()}
-            self.target.put(version.place, body, version.size, self._attributes(version, described_as) | own | proof)
-        else:
-            described_as, _ = self._read(version, {"range": "bytes=0-0"})
-            headers = self._attributes(version, described_as)
-            if _has_md5(version, described_as):
-                headers["content-md5"] = base64.b64encode(bytes.fromhex(version.etag)).decode()
-                blocks = partial(self._blocks, version, 0, version.size)
-                self.target.put(version.place, blocks, version.size, headers | own)
-            else:
-                self._put_parts(version, headers, own)
-        advance(version.size)
-        return True
+            target.connection.ask("DELETE", f"/{version.place}", headers=commit)
+            return result
+        reply, body = self._open(version)
+        if self._is_link(version, reply):
+            headers = {LINK: text_of(reply.header(LINK))} | attributes.headers() | commit
+            result.etag = target.put(version.place, b"", 0, headers).header("etag").strip('"')
+            return result
+        _require_unchanged(version, reply)
+        if missing := reply.header("x-amz-missing-meta"):
+            result.left_out.append(f"the source does not send {missing} of its metadata entries")
+        headers = stored_headers(reply, version.size, result.changes) | attributes.headers()
+        headers |= self.encryption.headers(version.place, reply, result.changes)
+        reader = Reader(self.context.source, version, reply.header("etag").strip('"'))
+        transfer = _Transfer(reader, reply, headers, commit, result)
+        in_parts = part_count(version.etag) or version.size > _LARGEST_PUT_BYTES
+        result.etag = (self._put_parts(transfer) if in_parts else self._put_whole(transfer, body)).strip('"')
+        if result.etag != version.etag:
+            result.changes.append(f"its ETag is {result.etag} instead of {version.etag}")
+        return result
 
-    def _is_there(self, version: SourceVersion) -> bool:
-        query = {"versionId": version.own_id} if self.keeps_versions else {}
+    def _open(self, version: Version) -> tuple[Reply, bytes | None]:
+        """Return the version's headers, and its content if that is one block."""
+        reader = Reader(self.context.source, version)
         try:
-            reply = self.target.connection.ask("HEAD", f"/{version.place}", query)
-        except NotThere:
-            return version.is_marker and not self.keeps_versions
+            if 0 < version.size <= BLOCK_BYTES and not part_count(version.etag):
+                return reader.get(version.size, WITH_CHECKSUM)
+            return reader.head(), None if version.size else b""
+        except NotThere as error:
+            reason = "it was deleted during the import" + ("" if version.size else ", or is a link to a missing object")
+            raise CommandFailed(f"the source lists it but cannot read it: {reason}") from error
+        except Hopeless:
+            raise
         except Refused as error:
-            if error.http_status == 405 and version.is_marker:
-                return True
-            raise
-        found = described(version.place.key, reply)
-        is_same = found.size == version.size and (
-            found.etag == version.etag or int(found.modified) == int(version.modified.timestamp())
-        )
-        if self.keeps_versions and not is_same:
-            raise CommandFailed(
-                f"the version {version.own_id} here has {found.size} bytes and the ETag {found.etag}, not "
-                f"{version.size} and {version.etag}: delete it, and import again"
-            )
-        return is_same
+            hint = " (an SSE-C object cannot be imported)" if error.http_status == 400 else ""
+            raise CommandFailed(f"the source refuses to read it: {error}{hint}") from error
 
-    def _read(self, version: SourceVersion, headers: Mapping[str, str]) -> tuple[Reply, bytes]:
-        body = b""
+    def _is_link(self, version: Version, reply: Reply) -> bool:
+        """Return whether the source treats the version as a link. Metadata alone does not show that."""
+        if version.size or not reply.header(LINK):
+            return False
+        if self.context.source_product.startswith("anvil"):
+            return True
+        # Behind a proxy: the source answered with other content, although the version is still as it was listed.
+        is_followed = described(version.place.key, reply).size > 0
+        listed = list_versions(self.context.source, version.place)
+        same_key = takewhile(lambda each: each.place == version.place, listed)
+        return is_followed and any((each.modified, each.size) == (version.modified, 0) for each in same_key)
 
-        def receive(reply: HTTPResponse) -> None:
-            nonlocal body
-            body = reply.read()
+    def _put_whole(self, transfer: _Transfer, content: bytes | None) -> str:
+        reader, version = transfer.reader, transfer.reader.version
+        headers = transfer.headers | transfer.commit
+        checksum = _usable_checksum(transfer, lambda found: not found.is_composite)
+        headers |= checksum.header if checksum else {}
+        has_md5 = is_md5(reader.etag) and not uses_kms(transfer.reply)
+        body: Body = partial(reader.blocks, 0, version.size) if content is None else content
+        if content is not None:
+            if len(content) != version.size or (has_md5 and _md5(content) != reader.etag):
+                raise CommandFailed(_DAMAGED)
+            headers |= content_md5(content)
+        elif has_md5:
+            headers["content-md5"] = base64.b64encode(bytes.fromhex(reader.etag)).decode()
+        return self.context.target.put(version.place, body, version.size, headers).header("etag")
 
-        same = {"if-match": f'"{version.etag}"'} if version.etag else {}
-        reply = self.source.connection.ask(
-            "GET", f"/{version.place}", _query(version), headers={**headers, **same}, receive=receive
-        )
-        return reply, body
-
-    def _blocks(self, version: SourceVersion, start: int, stop: int) -> Iterator[bytes]:
-        for position in range(start, stop, _READ_BYTES):
-            span = Span(0, position, min(_READ_BYTES, stop - position))
-            _, block = self._read(version, {"range": span.range})
-            if len(block) != span.length:
-                raise CommandFailed("the store does not send parts of objects")
-            yield block
-
-    def _put_parts(self, version: SourceVersion, headers: dict[str, str], own: Mapping[str, str]) -> None:
-        """In the same parts where the store tells them, so that the ETag is the same."""
-        step = self._first_part(version) or part_bytes(version.size)
-        starts = range(0, version.size, step)
-        spans = [Span(number, start, min(step, version.size - start)) for number, start in enumerate(starts, 1)]
-        upload = self.target.start_upload(version.place, headers)
-
-        def send(span: Span) -> StoredPart:
-            digest = hashlib.md5(usedforsecurity=False)
-
-            def blocks() -> Iterator[bytes]:
-                nonlocal digest
-                digest = hashlib.md5(usedforsecurity=False)
-                for block in self._blocks(version, span.start, span.start + span.length):
-                    digest.update(block)
-                    yield block
-
-            etag = self.target.put_part(upload, span.number, blocks, span.length, {})
-            if etag.strip('"') != digest.hexdigest():
-                raise CommandFailed(f"part {span.number} arrived with another checksum: try again")
-            return StoredPart(span.number, span.length, etag, "")
-
+    def _put_parts(self, transfer: _Transfer) -> str:
+        target, workers, reader = self.context.target, self.context.workers, transfer.reader
+        layout = reader.parts(workers)
+        parts = layout or [Part(span) for span in spans(reader.version.size)]
+        checksum = _usable_checksum(transfer, partial(_fits_parts, parts))
+        headers, commit = dict(transfer.headers), dict(transfer.commit)
+        if checksum is not None:
+            headers["x-amz-checksum-algorithm"] = checksum.algorithm.upper()
+            headers["x-amz-checksum-type"] = "COMPOSITE" if checksum.is_composite else "FULL_OBJECT"
+            commit |= checksum.header
+        if checksum is None or not checksum.is_composite:
+            parts = [Part(part.span) for part in parts]
+        upload = target.start_upload(reader.version.place, headers)
         try:
-            self.target.complete_upload(upload, self.workers.parts(send, spans), own)
+            sent = workers.parts(partial(self._put_part, reader, upload), parts)
+            # Stores differ in how they compute the ETag of an encrypted multipart object.
+            if layout and not transfer.reply.header(SSE) and multipart_etag([md5 for _, md5 in sent]) != reader.etag:
+                raise CommandFailed(_DAMAGED)
+            return str(target.complete_upload(upload, [part for part, _ in sent], commit).findtext("ETag"))
         except BaseException:
-            self.target.abort_upload(upload)
+            with self.context.report.attempt(f"{reader.version}, upload {upload.identifier}"):
+                self._abort(upload)
             raise
 
-    def _first_part(self, version: SourceVersion) -> int:
-        """0 where the store does not tell."""
-        try:
-            query = {**_query(version), "partNumber": "1"}
-            reply = self.source.connection.ask("HEAD", f"/{version.place}", query)
-        except Refused:
-            return 0
-        size = int(reply.header("content-length") or 0)
-        return size if size < version.size else 0
+    def _put_part(self, reader: Reader, upload: Upload, part: Part) -> tuple[StoredPart, str]:
+        """Return the stored part and the MD5 of its content."""
+        span, digest = part.span, hashlib.md5(usedforsecurity=False)
 
-    def _attributes(self, version: SourceVersion, reply: Reply) -> dict[str, str]:
-        headers = {
-            name.lower(): _text(value)
-            for name, value in reply.headers.items()
-            if name.lower() in _KEPT or name.lower().startswith("x-amz-meta-")
-        }
-        if reply.header("x-amz-tagging-count"):
-            found = document_of(
-                self.source.connection.ask("GET", f"/{version.place}", {"tagging": "", **_query(version)})
-            )
-            pairs = [(one.findtext("Key") or "", one.findtext("Value") or "") for one in found.iter("Tag")]
-            headers["x-amz-tagging"] = urlencode(pairs, quote_via=quote)
-        until = reply.header(_UNTIL)
-        if until and datetime.fromisoformat(until) > datetime.now(UTC):
-            headers |= {_MODE: reply.header(_MODE), _UNTIL: until}
-        if reply.header(_HOLD) == "ON":
-            headers[_HOLD] = "ON"
-        return headers
+        def blocks() -> Iterator[bytes]:
+            nonlocal digest
+            digest = hashlib.md5(usedforsecurity=False)  # A retry starts again.
+            for block in reader.blocks(span.start, span.length):
+                digest.update(block)
+                yield block
+
+        headers = part.checksum.header if part.checksum else {}
+        body: Body = blocks
+        if span.length <= BLOCK_BYTES:
+            body = b"".join(blocks())
+            headers["content-md5"] = base64.b64encode(digest.digest()).decode()
+        etag = self.context.target.put_part(upload, span.number, body, span.length, headers).strip('"')
+        if is_md5(etag) and etag != digest.hexdigest():
+            raise CommandFailed(f"part {span.number} was damaged on its way to the target; run the import again")
+        return StoredPart(span.number, span.length, etag, ""), digest.hexdigest()
+
+    def _abort(self, upload: Upload) -> None:
+        with suppress(NotThere):
+            self.context.target.abort_upload(upload)
 
 
-def _query(version: SourceVersion) -> dict[str, str]:
-    return {"versionId": version.version_id} if version.version_id else {}
+def _require_unchanged(version: Version, reply: Reply) -> None:
+    found = described(version.place.key, reply)
+    # Some stores list an SSE-KMS object with another ETag than they send with it.
+    is_same = found.etag == version.etag or (uses_kms(reply) and found.modified == int(version.modified.timestamp()))
+    if not is_same or found.size != version.size:
+        raise CommandFailed("it was overwritten at the source during the import; run the import again")
 
 
-def _has_md5(version: SourceVersion, reply: Reply) -> bool:
-    """An ETag is the MD5 of what is neither in parts nor encrypted with a key of the client's or of KMS."""
-    return is_md5(version.etag) and reply.header("x-amz-server-side-encryption") in ("", "AES256")
+def _usable_checksum(transfer: _Transfer, fits: Callable[[Checksum], bool]) -> Checksum | None:
+    checksum = checksum_of(transfer.reply)
+    if checksum is None or (is_supported(checksum) and fits(checksum)):
+        return checksum
+    transfer.result.changes.append(f"its checksum is CRC64NVME instead of {checksum.algorithm.upper()}")
+    return None
 
 
-def _text(value: str) -> str:
-    """Python reads headers as Latin-1, and S3 sends UTF-8."""
-    try:
-        return value.encode("latin-1").decode()
-    except UnicodeError:
-        return value
+def _fits_parts(parts: list[Part], checksum: Checksum) -> bool:
+    if not checksum.is_composite:
+        return checksum.algorithm.startswith("crc")  # Only CRCs can be combined from those of the parts.
+    return all(part.checksum and "-" not in part.checksum.value for part in parts)
+
+
+def _md5(content: bytes) -> str:
+    return hashlib.md5(content, usedforsecurity=False).hexdigest()

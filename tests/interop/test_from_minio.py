@@ -1,92 +1,242 @@
-"""The commands of docs/start/from-minio.md, with another node in the place of MinIO."""
+"""`anvil import s3` from a real MinIO, and the commands of docs/start/from-minio.md."""
 
 from __future__ import annotations
 
+import base64
 import json
+import os
 import re
 from collections.abc import Iterator
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import Any
 
 import pytest
 
+from anvil_site.importing.documents import content_md5
 from tests.interop.test_anvil_command import ANVIL
-from tests.support.node_process import ROOT, RunningNode, running_node
+from tests.support.bucket_policies import statement
+from tests.support.node_process import ROOT
 from tests.support.programs.clients import ClientFailed, Clients
-from tests.support.s3_node import App, S3Node
-
-pytestmark = pytest.mark.slow
+from tests.support.programs.import_command import Importer, content, history, make_bucket, public_policy, upload
+from tests.support.programs.other_stores import OtherStore, minio_server
+from tests.support.s3_node import App, S3Node, refusal
 
 BLOCK = re.compile(r"```sh\n(.*?)```", re.DOTALL)
-PART_BYTES = 5 << 20
-READERS = {
-    "Version": "2012-10-17",
-    "Statement": [{"Effect": "Allow", "Action": ["s3:GetObject"], "Resource": ["arn:aws:s3:::old-photos/*"]}],
-}
+MIB = 1 << 20
+COMPLIANCE = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Years": 7}}}
+MINIO_RULES = b"""<LifecycleConfiguration>
+<Rule><ID>purge</ID><Status>Enabled</Status><Filter/>
+  <Expiration><Days>30</Days><ExpiredObjectAllVersions>true</ExpiredObjectAllVersions></Expiration></Rule>
+<Rule><ID>markers</ID><Status>Enabled</Status><DelMarkerExpiration><Days>2</Days></DelMarkerExpiration></Rule>
+<Rule><ID>newest</ID><Status>Enabled</Status><Filter><Prefix>x/</Prefix></Filter>
+  <NoncurrentVersionExpiration><NewerNoncurrentVersions>3</NewerNoncurrentVersions></NoncurrentVersionExpiration></Rule>
+</LifecycleConfiguration>"""
 
 
 @pytest.fixture(scope="module")
-def old(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningNode]:
-    with running_node(tmp_path_factory.mktemp("old"), workers=1) as node:
-        yield node
+def minio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OtherStore]:
+    key = {"MINIO_KMS_SECRET_KEY": f"minio-key:{base64.b64encode(bytes(32)).decode()}"}
+    with minio_server(tmp_path_factory.mktemp("minio"), key) as store:
+        yield store
 
 
-def fill(s3: Any) -> None:
-    s3.create_bucket(Bucket="old-photos")
-    s3.put_object(Bucket="old-photos", Key="a", Body=b"without an id")
-    s3.put_bucket_versioning(Bucket="old-photos", VersioningConfiguration={"Status": "Enabled"})
+@pytest.fixture(scope="module")
+def old(minio: OtherStore) -> Any:
+    return minio.s3()
+
+
+@pytest.fixture(scope="module")
+def new(s3_node: S3Node) -> Any:
+    return s3_node.main.s3()
+
+
+@pytest.fixture
+def importer(minio: OtherStore, s3_node: S3Node, tmp_path: Path) -> Importer:
+    return Importer(minio, s3_node.main, tmp_path)
+
+
+def tag(s3: Any, bucket: str, key: str, value: str) -> None:
+    s3.put_object_tagging(Bucket=bucket, Key=key, Tagging={"TagSet": [{"Key": "state", "Value": value}]})
+
+
+def tags(s3: Any, bucket: str, key: str) -> list[str]:
+    return [each["Value"] for each in s3.get_object_tagging(Bucket=bucket, Key=key)["TagSet"]]
+
+
+def test_the_commands_of_the_page(clients: Clients, minio: OtherStore, old: Any, new: Any, s3_node: S3Node) -> None:
+    bucket = make_bucket(old)
+    old.put_object(Bucket=bucket, Key="a", Body=b"the null version")
+    old.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     for body in (b"1", b"22", b"333"):
-        s3.put_object(Bucket="old-photos", Key="a", Body=body, Metadata={"who": "me"}, Tagging="colour=red&x=%2B")
-    s3.delete_object(Bucket="old-photos", Key="a")
-    begun = s3.create_multipart_upload(Bucket="old-photos", Key="ü/parts", ContentType="text/x")
-    named = {"Bucket": "old-photos", "Key": "ü/parts", "UploadId": begun["UploadId"]}
-    parts = [
-        {"PartNumber": number, "ETag": s3.upload_part(**named, PartNumber=number, Body=bytes(PART_BYTES))["ETag"]}
-        for number in range(1, 5)
-    ]
-    s3.complete_multipart_upload(**named, MultipartUpload={"Parts": parts})
-    statement = {**READERS["Statement"][0], "Principal": "*"}  # type: ignore[dict-item]
-    s3.put_bucket_policy(Bucket="old-photos", Policy=json.dumps({**READERS, "Statement": [statement]}))
-    s3.create_bucket(Bucket="old-plain")
-    s3.put_object(Bucket="old-plain", Key="b", Body=bytes(17 << 20), CacheControl="no-store")
+        old.put_object(Bucket=bucket, Key="a", Body=body, Metadata={"who": "me"}, Tagging="colour=red&x=%2B")
+    old.delete_object(Bucket=bucket, Key="a")
+    upload(old, bucket, "ü +/uneven", [5 * MIB, 9 * MIB, 3], ChecksumAlgorithm="SHA256")
+    upload(old, bucket, "one part", [7])
+    kept = {"CacheControl": "no-store", "ContentType": "text/x", "StorageClass": "REDUCED_REDUNDANCY"}
+    old.put_object(Bucket=bucket, Key="whole", Body=os.urandom(9 * MIB), ChecksumAlgorithm="SHA256", **kept)
+    old.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Suspended"})
+    old.put_object(Bucket=bucket, Key="whole/", Body=b"")
 
-
-def history(s3: Any, bucket: str) -> list[tuple[Any, ...]]:
-    found = s3.list_object_versions(Bucket=bucket)
-    return [
-        (each["Key"], each["LastModified"], each.get("ETag"), each["IsLatest"])
-        for kind in ("Versions", "DeleteMarkers")
-        for each in found[kind if kind in found else "ResponseMetadata"]
-        if kind in found
-    ]
-
-
-def test_the_commands_of_the_page(clients: Clients, old: RunningNode, s3_node: S3Node) -> None:
-    s3 = s3_node.main.s3()
-    there = App(old.url, old.region, old.access_key, old.secret_key).s3()
-    fill(there)
-    page = (ROOT / "docs" / "start" / "from-minio.md").read_text()
-    buckets, users = BLOCK.findall(page)[:2]
-    keys = f"{old.access_key} {old.secret_key}"
-    told = clients.shell(ANVIL + buckets.replace("http://minio.example.com:9000 minioadmin", f"{old.url} {keys}"))
-    assert "old-photos: 6 copied, 0 were there, 0 failed" in told
-    assert "old-plain: 1 copied" in told
-    for bucket in ("old-photos", "old-plain"):
-        assert history(s3, bucket) == history(there, bucket)
-    version = s3.list_object_versions(Bucket="old-photos", Prefix="a")["Versions"][0]["VersionId"]
-    found = s3.get_object(Bucket="old-photos", Key="a", VersionId=version)
+    blocks = BLOCK.findall((ROOT / "docs" / "start" / "from-minio.md").read_text())
+    account = f"{minio.url} {minio.access_key} {minio.secret_key}"
+    commands = blocks[0].replace("http://minio.example.com:9000 minioadmin", account)
+    told = clients.shell(ANVIL + commands.replace("s3 minio:", f"s3 minio:{bucket}"))
+    assert f"{bucket}: 9 copied, 0 were there, 0 failed\n" in told
+    assert history(new, bucket) == history(old, bucket)
+    assert new.get_bucket_versioning(Bucket=bucket)["Status"] == "Suspended"
+    found = new.get_object(Bucket=bucket, Key="a", VersionId=history(old, bucket)[0][1])
     assert (found["Body"].read(), found["Metadata"], found["TagCount"]) == (b"333", {"who": "me"}, 2)
-    assert "old-photos" in s3.get_bucket_policy(Bucket="old-photos")["Policy"]
-
-    there.put_object(Bucket="old-photos", Key="a", Body=b"4444")
-    s3.put_object(Bucket="old-plain", Key="b", Body=b"changed here")
-    again = clients.shell(f"{ANVIL} anvil import s3 minio:old-photos minio:old-plain --json")
-    assert [json.loads(line)["copied"] for line in again.splitlines()] == [1, 1]
-    assert s3.get_object(Bucket="old-photos", Key="a")["Body"].read() == b"4444"
+    for key in ("ü +/uneven", "whole"):
+        heads = [s3.head_object(Bucket=bucket, Key=key, ChecksumMode="ENABLED") for s3 in (old, new)]
+        assert heads[0]["ChecksumSHA256"] == heads[1]["ChecksumSHA256"]
+        assert content(new, bucket, key) == content(old, bucket, key)
+    assert new.head_object(Bucket=bucket, Key="whole").items() >= kept.items()
     with pytest.raises(ClientFailed, match="another store"):
         clients.shell(f"{ANVIL} anvil import s3 minio: --to minio:")
 
-    (clients.home / "readers.json").write_text(json.dumps(READERS))
-    made = clients.shell(users)
-    key = json.loads('{"AccessKey"' + made.partition('"AccessKey"')[2])["AccessKey"]
-    ada = s3_node.main.with_key(key).s3()
-    assert ada.get_object(Bucket="old-photos", Key="a")["Body"].read() == b"4444"
+    reading = {"Effect": "Allow", "Action": ["s3:GetObject"], "Resource": [f"arn:aws:s3:::{bucket}/*"]}
+    policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": ["admin:*"]}, reading]}
+    (clients.home / "readers.json").write_text(json.dumps(policy))
+    made = clients.shell(next(block for block in blocks if "create-user" in block))
+    ada = s3_node.main.with_key(json.loads('{"AccessKey"' + made.partition('"AccessKey"')[2])["AccessKey"])
+    assert len(content(ada.s3(), bucket, "one part")) == 7
+    assert refusal(ada.client("iam").list_users)[0] == 403
+
+
+def test_later_runs_without_versioning(importer: Importer, old: Any, new: Any, s3_node: S3Node) -> None:
+    bucket = make_bucket(old)
+    for key in ("at-target", "at-source", "at-both", "erased", "erased-at-target", "reborn", "tagged", "dir/hidden"):
+        old.put_object(Bucket=bucket, Key=key, Body=b"first")
+    old.put_bucket_policy(Bucket=bucket, Policy=public_policy(bucket))
+    assert importer.run(f"old:{bucket}").status == 0
+    assert s3_node.nobody.raw("GET", f"/{bucket}/tagged").status == 200
+
+    for key in ("at-target", "at-both", "reborn", "own"):
+        new.put_object(Bucket=bucket, Key=key, Body=b"target")
+    new.delete_object(Bucket=bucket, Key="erased-at-target")
+    for key in ("at-source", "at-both", "dir"):  # MinIO lists nothing below the name of an object.
+        old.put_object(Bucket=bucket, Key=key, Body=b"source")
+    for key in ("erased", "reborn"):
+        old.delete_object(Bucket=bucket, Key=key)
+    tag(old, bucket, "tagged", "secret")
+    old.delete_bucket_policy(Bucket=bucket)
+    second = importer.run(f"old:{bucket}")
+    counts = {"copied": 3, "kept": 1, "conflict": 2, "gone": 2, "target_only": 2}
+    assert (second.status, second.counts[bucket]) == (1, counts)
+    assert f"{bucket}/erased: deleted at the source" in second.messages
+    assert s3_node.nobody.raw("GET", f"/{bucket}/tagged").status == 403
+    assert tags(new, bucket, "tagged") == ["secret"]
+
+    def contents() -> dict[str, bytes]:
+        return {key: content(new, bucket, key) for key, *_ in history(new, bucket)}
+
+    expected = dict.fromkeys(("at-target", "at-both", "reborn", "own"), b"target")
+    expected |= {"at-source": b"source", "dir": b"source", "tagged": b"first", "dir/hidden": b"first"}
+    assert contents() == expected | {"erased": b"first"}
+    third = importer.run(f"old:{bucket}", "--delete", "--replace-older", "--restore-missing")
+    assert contents() == expected | {"at-both": b"source", "erased-at-target": b"first"}
+    assert (third.status, third.counts[bucket]["failed"]) == (1, 1)
+    assert f"{bucket}/dir/hidden: the source has it but did not list it" in third.messages
+
+
+def test_locks_are_as_at_the_source(importer: Importer, old: Any, new: Any) -> None:
+    bucket = make_bucket(old, ObjectLockEnabledForBucket=True)
+    until = datetime.now(UTC).replace(microsecond=0) + timedelta(days=1)
+    for key in ("free", "held", "tagged-twice", "purged", "undeleted", "superseded"):
+        old.put_object(Bucket=bucket, Key=key, Body=b"x")
+    marker = old.delete_object(Bucket=bucket, Key="undeleted")["VersionId"]
+    old.put_object_retention(Bucket=bucket, Key="held", Retention={"Mode": "GOVERNANCE", "RetainUntilDate": until})
+    upload(old, bucket, "free-parts", [1])
+    old.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=COMPLIANCE)
+    assert importer.run(f"old:{bucket}").status == 0
+    assert new.get_object_lock_configuration(Bucket=bucket)["ObjectLockConfiguration"] == COMPLIANCE
+    locks = {
+        key: new.head_object(Bucket=bucket, Key=key).get("ObjectLockMode") for key in ("free", "free-parts", "held")
+    }
+    assert locks == {"free": None, "free-parts": None, "held": "GOVERNANCE"}
+
+    later = {"Mode": "GOVERNANCE", "RetainUntilDate": until + timedelta(days=1)}
+    old.put_object_retention(Bucket=bucket, Key="held", Retention=later)
+    old.put_object_legal_hold(Bucket=bucket, Key="held", LegalHold={"Status": "ON"})
+    tag(old, bucket, "free", "source")
+    tag(old, bucket, "tagged-twice", "source")
+    tag(new, bucket, "tagged-twice", "target")
+    old.delete_object(Bucket=bucket, Key="purged", VersionId=old.head_object(Bucket=bucket, Key="purged")["VersionId"])
+    old.delete_object(Bucket=bucket, Key="undeleted", VersionId=marker)
+    old.put_object(Bucket=bucket, Key="superseded", Body=b"source")
+    new.put_object(Bucket=bucket, Key="superseded", Body=b"target")
+    second = importer.run(f"old:{bucket}", "--delete")
+    counts = {"copied": 1, "there": 3, "updated": 2, "deleted": 2, "kept": 1, "conflict": 1, "target_only": 1}
+    assert (second.status, second.counts[bucket]) == (1, counts)
+    held = new.head_object(Bucket=bucket, Key="held")
+    assert (held["ObjectLockLegalHoldStatus"], held["ObjectLockRetainUntilDate"]) == ("ON", later["RetainUntilDate"])
+    assert (tags(new, bucket, "free"), tags(new, bucket, "tagged-twice")) == (["source"], ["target"])
+    assert (content(new, bucket, "undeleted"), content(new, bucket, "superseded")) == (b"x", b"target")
+    assert "purged" not in [key for key, *_ in history(new, bucket)]
+
+
+def test_changes_and_omissions_are_named(
+    importer: Importer, minio: OtherStore, old: Any, new: Any, s3_node: S3Node
+) -> None:
+    bucket, admin = make_bucket(old, versioning=True), App(minio.url, minio.region, minio.access_key, minio.secret_key)
+    old.put_object(Bucket=bucket, Key="plain", Body=b"plain")
+    old.put_object(Bucket=bucket, Key="link", Body=b"", Metadata={"anvil-link": "plain"})
+    old.put_object(Bucket=bucket, Key="tar", Body=b"no archive", Metadata={"snowball-auto-extract": "false"})
+    default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "minio-key"}}
+    old.put_bucket_encryption(Bucket=bucket, ServerSideEncryptionConfiguration={"Rules": [default]})
+    old.put_object(Bucket=bucket, Key="kms", Body=b"secret")
+    upload(old, bucket, "kms-parts", [5 * MIB, 1])
+    frozen = statement(bucket, "s3:PutObject", Effect="Deny")
+    old.put_bucket_policy(Bucket=bucket, Policy=public_policy(bucket, frozen))
+    assert admin.raw("PUT", f"/{bucket}", "lifecycle", headers=content_md5(MINIO_RULES), body=MINIO_RULES).status == 200
+    quota = b'{"quota": 1000000000, "quotatype": "hard"}'
+    assert admin.raw("PUT", "/minio/admin/v3/set-bucket-quota", f"bucket={bucket}", body=quota).status == 200
+
+    first = importer.run(f"old:{bucket}")
+    assert (first.status, first.counts[bucket]) == (1, {"copied": 5, "changed": 7, "left_out": 3}), first.messages
+    for text in (
+        "<ExpiredObjectAllVersions>",
+        "<DelMarkerExpiration>",
+        "--bytes 1000000000",
+        "'minio-key'",
+        "its ETag",
+    ):
+        assert text in first.messages
+    rules = new.get_bucket_lifecycle_configuration(Bucket=bucket)["Rules"]
+    assert [(rule["ID"], rule.get("Expiration")) for rule in rules] == [("purge", {"Days": 30}), ("newest", None)]
+    statuses = {key: s3_node.nobody.raw("GET", f"/{bucket}/{key}").status for key in ("plain", "kms", "kms-parts")}
+    assert statuses == {"plain": 200, "kms": 400, "kms-parts": 400}
+    assert "aws:kms" in str(new.get_bucket_encryption(Bucket=bucket))
+    assert "Deny" in new.get_bucket_policy(Bucket=bucket)["Policy"]
+    link = new.get_object(Bucket=bucket, Key="link")
+    assert (link["Body"].read(), link["Metadata"]) == (b"", {"imported-anvil-link": "plain"})
+    assert new.head_object(Bucket=bucket, Key="tar")["Metadata"] == {"imported-snowball-auto-extract": "false"}
+
+    elsewhere = replace(importer, home=importer.home / "another machine")
+    again = elsewhere.run(f"old:{bucket}", "--skip", "lifecycle", "--skip", "quota")
+    assert (again.status, again.counts[bucket]) == (0, {"there": 5}), again.messages
+
+
+def test_existing_target_buckets(importer: Importer, old: Any, new: Any, s3_node: S3Node) -> None:
+    public, foreign, used = (make_bucket(old) for _ in range(3))
+    for bucket in (public, foreign, used):
+        old.put_object(Bucket=bucket, Key="k", Body=b"private")
+    for bucket in (public, used):
+        new.create_bucket(Bucket=bucket)
+    new.put_bucket_policy(Bucket=public, Policy=public_policy(public))
+    other = s3_node.other.s3()
+    other.create_bucket(Bucket=foreign)
+    other.put_bucket_policy(Bucket=foreign, Policy=public_policy(foreign, statement(foreign, "s3:PutObject")))
+    new.put_object(Bucket=used, Key="k", Body=b"newer")
+    run = importer.run(*(f"old:{bucket}" for bucket in ("no-such-bucket", public, foreign, used)), "--replace-older")
+    failed, conflict = {"failed": 1}, {"conflict": 1}
+    expected = {"no-such-bucket": failed, public: conflict | {"kept": 1}, foreign: failed, used: conflict}
+    assert (run.status, run.counts) == (1, expected)
+    assert (history(new, public), history(other, foreign), content(new, used, "k")) == ([], [], b"newer")
+    assert refusal(new.head_bucket, Bucket="no-such-bucket")[0] == 404
+
+    backwards = replace(importer, source=importer.target, target=importer.source).run(f"old:{used}")
+    assert (backwards.status, content(old, used, "k")) == (1, b"private")
+    assert "the target is not Anvil" in backwards.messages

@@ -1,0 +1,47 @@
+"""What all steps of the import of one bucket share."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from anvil_site.importing.journal import Journal
+from anvil_site.importing.report import Report
+from anvil_site.s3client.store import Place, Store
+from anvil_site.s3client.transfers.workers import Workers
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    journal_folder: Path
+    delete: bool = False
+    replace_older: bool = False
+    restore_missing: bool = False
+    skip: frozenset[str] = frozenset()
+    """Names of bucket settings."""
+
+
+@dataclass(frozen=True, slots=True)
+class Context:
+    source: Store
+    target: Store
+    place: Place
+    """The bucket and the prefix."""
+    options: Options
+    workers: Workers
+    journal: Journal
+    report: Report
+    source_product: str
+    """The source's Server header, in lower case."""
+
+    @property
+    def path(self) -> str:
+        return f"/{self.place.bucket}"
+
+    @property
+    def probe(self) -> Place:
+        """A key for requests that only ask the target a question. Nothing is stored under it."""
+        return Place(self.place.bucket, f"{self.place.key}anvil-import-probe")
+
+    def setting_name(self, name: str) -> str:
+        return f"{self.place.bucket}?{name}"

@@ -1,0 +1,127 @@
+"""Lists the versions in a store, and chooses the id and time that each gets at the target."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from itertools import groupby
+from typing import Any, Final
+from urllib.parse import unquote_plus
+
+from anvil_site.s3client.failures import CommandFailed, Refused
+from anvil_site.s3client.store import Place, Store, document_of
+from dataplane.guards import Observed
+from dataplane.metadata.versions.version_ids import can_keep, created_of, derived_id
+
+NULL: Final = "null"
+TICK: Final = timedelta(microseconds=1)
+_MD5_OF_NOTHING: Final = "d41d8cd98f00b204e9800998ecf8427e"
+"""SeaweedFS lists an empty object without its ETag."""
+
+
+@dataclass(frozen=True, slots=True)
+class Version:
+    """An entry of a listing."""
+
+    place: Place
+    version_id: str
+    size: int
+    etag: str
+    modified: datetime
+    is_marker: bool = False
+    is_latest: bool = True
+    owner: str = ""
+    needs_id: bool = True
+    """False in a source bucket that never had versioning, whose store may reject the parameter `versionId`."""
+
+    def __str__(self) -> str:
+        return str(self.place) if self.version_id == NULL else f"{self.place} (version {self.version_id})"
+
+    @property
+    def observed(self) -> Observed:
+        return Observed(self.modified.replace(microsecond=0), self.etag)
+
+    @property
+    def query(self) -> dict[str, str]:
+        return {"versionId": self.version_id} if self.needs_id or self.version_id != NULL else {}
+
+
+@dataclass(frozen=True, slots=True)
+class SourceVersion:
+    listed: Version
+    created: datetime
+    """Its time at the target, which also orders the versions that the source lists with the same time."""
+    target_id: str
+    derived_id: str
+    """The id for a version whose own cannot be kept. Earlier releases gave such an id to every version."""
+
+
+def source_versions(store: Store, place: Place) -> Iterator[SourceVersion]:
+    """Yield everything below `place`. Raises `CommandFailed`."""
+    for _, group in groupby(list_versions(store, place), key=lambda each: (each.place.key, each.modified)):
+        previous: datetime | None = None
+        for position, version in enumerate(reversed(list(group))):  # Stores list the newest version first.
+            derived = derived_id(version.modified + position * TICK, f"{version.place} {version.version_id}")
+            created = _time_in_id(version) or (version.modified if previous is None else previous + TICK)
+            if version.version_id == NULL or can_keep(version.version_id, created):
+                yield SourceVersion(version, created, version.version_id, derived)
+            else:
+                created = version.modified + position * TICK
+                yield SourceVersion(version, created, derived, derived)
+            previous = created
+
+
+def _time_in_id(version: Version) -> datetime | None:
+    """Return the exact time of a version that comes from another Anvil."""
+    created = created_of(version.version_id)
+    return created if created and created.replace(microsecond=0) == version.observed.modified else None
+
+
+def list_versions(store: Store, place: Place) -> Iterator[Version]:
+    """Yield everything below `place`, or raise `CommandFailed`: an incomplete listing would look like deletions."""
+    query = {"versions": "", "prefix": place.key, "encoding-type": "url"}
+    while True:
+        try:
+            page = document_of(store.connection.ask("GET", f"/{place.bucket}", query))
+        except Refused as error:
+            if error.http_status != 501 or "key-marker" in query:
+                raise
+            page = None
+        if page is None or page.tag == "ListBucketResult":  # The store has no versioning.
+            for each in store.objects(place):
+                modified = datetime.fromtimestamp(each.modified, UTC)
+                yield Version(Place(place.bucket, each.key), NULL, each.size, each.etag, modified)
+            return
+        if page.tag != "ListVersionsResult":
+            raise CommandFailed(f"the store answered a listing with <{page.tag}>: check its URL")
+        decode = unquote_plus if page.findtext("EncodingType") == "url" else str
+        for entry in page:
+            if entry.tag in ("Version", "DeleteMarker"):
+                yield _version(entry, Place(place.bucket, decode(entry.findtext("Key") or "")))
+        if page.findtext("IsTruncated") != "true":
+            return
+        markers = {
+            "key-marker": decode(page.findtext("NextKeyMarker") or ""),
+            "version-id-marker": page.findtext("NextVersionIdMarker") or "",
+        }
+        if not markers["key-marker"] or markers.items() <= query.items():
+            raise CommandFailed(
+                f"the listing of {place.bucket} is truncated, and the store does not say where it resumes"
+            )
+        query |= markers
+
+
+def _version(entry: Any, place: Place) -> Version:
+    is_marker = entry.tag == "DeleteMarker"
+    size, etag = int(entry.findtext("Size") or 0), (entry.findtext("ETag") or "").strip('"')
+    return Version(
+        place,
+        entry.findtext("VersionId") or NULL,
+        0 if is_marker else size,
+        "" if is_marker else etag or ("" if size else _MD5_OF_NOTHING),
+        datetime.fromisoformat(entry.findtext("LastModified") or "1970-01-01T00:00:00Z").astimezone(UTC),
+        is_marker,
+        entry.findtext("IsLatest") != "false",
+        entry.findtext("Owner/ID") or "",
+    )
