@@ -68,6 +68,7 @@ class DjangoDirectory:
         """`accountless_tenant`: whose ARNs name no account."""
         self._key_ring = key_ring
         self._regional = regional
+        self._accountless_tenant = accountless_tenant
         self._readers = OrmThreads("directory-read", READ_THREADS, repeatable=True)
         self._writers = OrmThreads("directory-write", WRITE_THREADS, repeatable=False)
         cache = partial(
@@ -84,9 +85,6 @@ class DjangoDirectory:
         )
         self._roles: LookupCache[Principal] = cache(
             "roles", lambda role_id: self._readers.submit(load_role, role_id, accountless_tenant), capacity=capacity
-        )
-        self._apps: LookupCache[Principal] = cache(
-            "apps", lambda app_id: self._readers.submit(load_app, app_id, accountless_tenant), capacity=capacity
         )
         # Changes of console users are not announced, so these entries always expire within a second.
         console_users: LookupCache[str] = cache(
@@ -131,11 +129,11 @@ class DjangoDirectory:
         return await self._sessions.find(access_key, token)
 
     async def app(self, app_id: int) -> Principal | None:
-        """Return the app with its present rights, or None if it or its tenant was deleted or disabled."""
-        return await self._apps.get(str(app_id))
+        """Return the app with its rights, bypassing the cache. None means that it or its tenant is gone or disabled."""
+        return await self._readers.submit(load_app, app_id, self._accountless_tenant)
 
     async def role(self, role_id: int) -> Principal | None:
-        return await self._roles.get(str(role_id))
+        return await self._readers.submit(load_role, str(role_id), self._accountless_tenant)
 
     async def bucket_by_id(self, bucket_id: int) -> BucketRecord | None:
         """Return the bucket from the database, bypassing the cache."""
@@ -268,10 +266,8 @@ class DjangoDirectory:
                 self._credentials.drop(key)
             case Changed.APP:
                 self._credentials.drop_where(lambda credential: str(credential.principal.app_id) == key)
-                self._apps.drop(key)
             case Changed.TENANT:
                 self._credentials.drop_where(lambda credential: str(credential.principal.tenant_id) == key)
-                self._apps.drop_where(lambda app: str(app.tenant_id) == key)
                 self._roles.drop_where(lambda role: str(role.tenant_id) == key)
                 self._buckets.drop_where(lambda bucket: str(bucket.tenant_id) == key)
             case Changed.ENCRYPTION_KEY:
@@ -283,7 +279,6 @@ class DjangoDirectory:
 
     def forget_all(self) -> None:
         self._credentials.clear()
-        self._apps.clear()
         self._roles.clear()
         self._buckets.clear()
         self._encryption_keys.clear()
@@ -292,7 +287,6 @@ class DjangoDirectory:
         """From now on changes are announced. What was read before may be outdated already."""
         self.forget_all()
         self._credentials.cap_age(float("inf"))
-        self._apps.cap_age(float("inf"))
         self._roles.cap_age(float("inf"))
         self._buckets.cap_age(float("inf"))
         self._encryption_keys.cap_age(float("inf"))
@@ -301,7 +295,6 @@ class DjangoDirectory:
         """Changes may be missed from now on: age alone must bound how wrong an answer can be."""
         self.forget_all()
         self._credentials.cap_age(DISCONNECTED_TTL_SECONDS)
-        self._apps.cap_age(DISCONNECTED_TTL_SECONDS)
         self._roles.cap_age(DISCONNECTED_TTL_SECONDS)
         self._buckets.cap_age(DISCONNECTED_TTL_SECONDS)
         self._encryption_keys.cap_age(DISCONNECTED_TTL_SECONDS)

@@ -47,7 +47,7 @@ def role_principal(role: IamRole, *, accountless_tenant: str) -> Principal:
     )
 
 
-def load_app(app_id: str, accountless_tenant: str) -> Principal | None:
+def load_app(app_id: int, accountless_tenant: str) -> Principal | None:
     rows = App.objects.select_related("tenant", "boundary").filter(pk=app_id, enabled=True, tenant__enabled=True)
     row = rows.first()
     return None if row is None else app_principal(row, "", accountless_tenant=accountless_tenant)

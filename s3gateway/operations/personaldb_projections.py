@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
-from dataplane.access.mandates import write_mandate
+from dataplane.access.mandates import read_mandate, write_mandate
 from dataplane.metadata.personaldb.group_rows import Group, GroupRows
 from dataplane.personaldb.entries import MAX_INLINE_BYTES
 from dataplane.personaldb.projections import read_definition
@@ -45,9 +45,9 @@ async def get_personal_db_projections(call: Call) -> Response:
 
 async def _told(rows: GroupRows, group: Group) -> Response:
     found = await rows.projections.get(group.id)
-    return json_response(
-        {"projections": found.definition, "index": found.index, "head": group.head_index, "fault": found.fault}
-    )
+    author = None if found.mandate is None else read_mandate(found.mandate).actor
+    progress = {"index": found.index, "head": group.head_index, "fault": found.fault}
+    return json_response({"projections": found.definition, **progress, "author": author})
 
 
 def _rows(call: Call) -> GroupRows:

@@ -10,6 +10,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.support.s3_node import S3Node, refusal
+from tests.support.waiting import wait_until
 
 BODY = b"0123456789" * 100_000
 
@@ -92,3 +93,18 @@ def test_a_link_opens_nothing(s3_node: S3Node, s3: Any, bucket: str) -> None:
     stranger.copy_object(Bucket=his, Key="a", CopySource=f"{bucket}/open/link")
     assert s3_node.nobody.s3().get_object(Bucket=bucket, Key="open/link")["Body"].read() == b"open"
     assert refusal(s3_node.nobody.s3().get_object, Bucket=bucket, Key="open/private")[0] == 403
+
+
+def test_a_link_needs_its_writers_right_to_read_the_target(s3_node: S3Node, s3: Any, bucket: str) -> None:
+    s3.put_object(Bucket=bucket, Key="secret", Body=b"secret")
+    allow = {"Effect": "Allow", "Principal": "*", "Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{bucket}/drop/*"}
+    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Version": "2012-10-17", "Statement": [allow]}))
+
+    def put(target: str, body: bytes) -> Any:
+        return s3_node.nobody.raw("PUT", f"/{bucket}/drop/a", headers={"x-amz-meta-anvil-link": target}, body=body)
+
+    # An object with content is no link, so a client may copy what it has read through one, metadata included.
+    wait_until(lambda: put("secret", b"content").status == 200, "the policy is known")
+    for target in ("secret", "missing"):
+        wait_until(lambda: b"which you may not read" in put(target, b"").body, "the link is refused")  # noqa: B023
+    assert s3.get_object(Bucket=bucket, Key="drop/a")["Body"].read() == b"content"

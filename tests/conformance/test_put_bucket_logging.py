@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.support.bucket_logs import let_logs_in, lines_of, log_into
+from tests.support.bucket_logs import flush, let_logs_in, lines_of, log_into
+from tests.support.identities import settles
 from tests.support.s3_node import S3Node, refusal
 from tests.support.waiting import wait_until
 
@@ -161,3 +162,21 @@ def test_a_deny_of_the_target_wins_over_its_acl(
     deny = {"Effect": "Deny", "Principal": service, "Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{target}/*"}
     s3.put_bucket_policy(Bucket=target, Policy=json.dumps({"Version": "2012-10-17", "Statement": [deny]}))
     wait_until(lambda: s3_node.main.raw("POST", f"/{bucket}", "logging").code == "AccessDenied", "the Deny applies")
+
+
+def test_logs_do_not_follow_the_targets_name_into_another_tenant(
+    s3_node: S3Node, s3: Any, bucket: str, new_bucket: Callable[[], str]
+) -> None:
+    target, other = new_bucket(), s3_node.other.s3()
+    log_into(s3_node.main, bucket, target)
+    s3.delete_bucket(Bucket=target)
+    other.create_bucket(Bucket=target)
+    let_logs_in(other, target)
+    settles(s3_node.other, "GET", f"/{target}", 200, "policy")
+    s3.put_object(Bucket=bucket, Key="private-name", Body=b"x")
+    refused = s3_node.main.raw("POST", f"/{bucket}", "logging")
+    assert (refused.status, b"another tenant has created it" in refused.body) == (403, True)
+    assert other.list_objects_v2(Bucket=target)["KeyCount"] == 0
+
+    log_into(s3_node.main, bucket, target)  # The owner now chooses the other tenant's bucket.
+    assert flush(s3_node.main, bucket)

@@ -6,10 +6,13 @@ Each story is a generator: what stands before its `yield` happens on the release
 from __future__ import annotations
 
 import http.cookiejar
+import json
 import re
+import sqlite3
 import urllib.parse
 import urllib.request
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from typing import Any
 
 import grpc
@@ -18,13 +21,14 @@ import requests
 
 from dataplane.native.v1 import auth_pb2, auth_pb2_grpc
 from tests.conformance.test_customer_keys import MINE
-from tests.support.bucket_logs import flush, lines_of
+from tests.support.bucket_logs import flush, let_logs_in, lines_of, log_into
 from tests.support.crashes.crash_load import content
 from tests.support.identities import allow, document, trust
 from tests.support.programs.webhook_receiver import is_signed
 from tests.support.requests.upload_form import form_body, post
 from tests.support.s3_node import App, refusal
 from tests.support.waiting import wait_until
+from tests.support.ways import way
 from tests.upgrade.stored_buckets import BUCKET, LOGS, SITE
 from tests.upgrade.stored_objects import CUSTOMER, LARGE, PART, SIZES
 from tests.upgrade.world import WEBSITES, World
@@ -276,3 +280,48 @@ def old_objects_take_part_in_new_work(world: World) -> Iterator[None]:
     marker = s3.list_object_versions(Bucket="versions", Prefix="deleted")["DeleteMarkers"][0]["VersionId"]
     s3.delete_object(Bucket="versions", Key="deleted", VersionId=marker)
     assert s3.get_object(Bucket="versions", Key="deleted")["Body"].read() == b"below a marker"
+
+
+@story
+def projections_without_an_author_keep_following_their_group(world: World) -> Iterator[None]:
+    app, group = world.main, "/projected/notes"
+    world.s3.create_bucket(Bucket="projected")
+    created = app.raw("PUT", group, "personaldb", body=way.SCHEMA)
+    if not created.body.startswith(b"{"):  # The first release has no PersonalDB, and has stored an object.
+        yield
+        return
+
+    def told() -> dict[str, Any]:
+        return dict(json.loads(app.raw("GET", group, "personaldb-projections").body))
+
+    wanted = {"all.db": {"notes": {}}, "_anvil/reserved.db": {"notes": {}}}
+    if app.raw("PUT", group, "personaldb-projections", body=json.dumps(wanted).encode()).status != 200:
+        del wanted["_anvil/reserved.db"]  # Only some releases accept it.
+        assert app.raw("PUT", group, "personaldb-projections", body=json.dumps(wanted).encode()).status == 200
+    wait_until(lambda: told()["index"] == 1, "the released version writes the files")
+    yield
+    query = f"personaldb&index=2&previous={json.loads(created.body)['hash']}"
+    assert app.raw("POST", group, query, body=way.CHANGESET).status == 200
+    wait_until(lambda: told()["index"] == 2, "the file follows the group")
+    with closing(sqlite3.connect(":memory:")) as database:
+        database.deserialize(app.raw("GET", "/projected/all.db").body)
+        assert database.execute("SELECT id FROM notes").fetchall() == [(1,)]
+    assert told()["author"] is None
+    assert ("_anvil/" in (told()["fault"] or "")) == (len(wanted) == 2)
+
+
+@story
+def logs_keep_reaching_another_tenants_bucket(world: World) -> Iterator[None]:
+    world.rest("POST", "/api/v1/tenants/", {"name": "auditors"})
+    auditor = world.app(world.rest("POST", "/api/v1/apps/", {"tenant": "auditors", "name": "reader"}))
+    world.manage(
+        "policies_grant", "--tenant-name", "auditors", "--app-name", "reader", "--action", "*", "--resource", "*"
+    )
+    theirs = auditor.s3()
+    wait_until(lambda: auditor.raw("PUT", "/their-logs").status == 200, "the grant is known")
+    let_logs_in(theirs, "their-logs")
+    world.s3.create_bucket(Bucket="audited")
+    log_into(world.main, "audited", "their-logs")
+    yield
+    world.s3.put_object(Bucket="audited", Key="after", Body=b"x")
+    assert any("after" in line for line in lines_of(theirs, "their-logs", flush(world.main, "audited")))
