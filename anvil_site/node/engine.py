@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Protocol
 
 from anvil_site.configuration.options import Options
 from anvil_site.databases.database_access import urls_by_alias
@@ -21,9 +22,12 @@ from dataplane.contracts import BlobRecord, Peer, RepairReason, StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
+from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.replica import Reads
 from dataplane.metadata.journal.usage_rows import UsageRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.store import MetadataStore
+from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.objects.reader import ObjectReader
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.store import ObjectStore
@@ -37,9 +41,19 @@ from dataplane.transport.local import LocalTransport
 from dataplane.usage.quotas import BucketsOf, QuotaKeeper
 
 
+class Metadata(ReleasedBlobs, Protocol):
+    """The part of `MetadataStore` that changes no object."""
+
+    @property
+    def pool(self) -> MetadataPool: ...
+
+    @property
+    def reads(self) -> Reads: ...
+
+
 @dataclass(frozen=True, slots=True)
 class Engine:
-    metadata: MetadataStore
+    metadata: Metadata
     own_stores: LocalTransport
     transport: ShardTransport
     """To all stores of the region; to the same as `own_stores` where the node is alone by its options."""

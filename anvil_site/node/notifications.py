@@ -19,7 +19,6 @@ from dataplane.jobs.replicate_bucket import bucket_task
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.journal.notification_rows import NotificationRows
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.metadata.versions.expiry import ExpiryRows
 from dataplane.tasks.registry import PeriodicJob, TaskKind
 
 SETTLE_SECONDS = 10.0
@@ -51,7 +50,7 @@ class WebhookDesk:
     """`dataplane.ports.WebhookDesk`."""
 
     def __init__(self, pool: MetadataPool) -> None:
-        self._database = ExpiryRows(pool)
+        self._database = pool
         self._journal = NotificationRows(pool)
         self._tasks = TaskRows(pool, "")
 

@@ -19,6 +19,7 @@ def pages() -> dict[str, str]:
     # Imported here: these modules need Django's settings, which `main` or pytest set up.
     from docs.generator.commands import commands_page  # noqa: PLC0415
     from docs.generator.errors import errors_page  # noqa: PLC0415
+    from docs.generator.exemptions import exemptions_page  # noqa: PLC0415
     from docs.generator.filters import filters_page  # noqa: PLC0415
     from docs.generator.formats import formats_page  # noqa: PLC0415
     from docs.generator.identity import identity_page  # noqa: PLC0415
@@ -32,6 +33,7 @@ def pages() -> dict[str, str]:
     return {
         "commands.md": commands_page(),
         "errors.md": errors_page(),
+        "exemptions.md": exemptions_page(),
         "filters.md": filters_page(),
         "formats.md": formats_page(),
         "iam.md": identity_page(),

@@ -10,6 +10,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
+from datetime import datetime
 from time import perf_counter
 from typing import Any, NoReturn, TypeVar
 
@@ -253,6 +254,12 @@ class MetadataPool:
                 if not is_lost(error.__cause__) or (attempt and isinstance(error.__cause__, ServerSilent)):
                     raise
         return await self.fetch(query, parameters, timed_as=timed_as)
+
+    async def now(self) -> datetime:
+        """Return the database's clock, by which versions, uploads and events are dated."""
+        [(now,)] = await self.read(b"SELECT now()", {})
+        assert isinstance(now, datetime)
+        return now
 
     async def read_unless(
         self, objection: bytes, about: dict[str, Any], query: bytes, parameters: dict[str, Any], *, timed_as: Histogram

@@ -67,8 +67,6 @@ SEEN_VERSIONS = statement(
     """
 )
 
-NOW = statement("SELECT now()")
-
 SET_STORAGE_CLASS = change_row("storage_class = %(storage_class)s::text", JournalKind.STORAGE_CLASS)
 
 
@@ -117,9 +115,7 @@ class ExpiryRows:
 
     async def now(self) -> datetime:
         """The database's clock, by which versions and uploads are dated."""
-        [(now,)] = await self._pool.read(NOW, {})
-        assert isinstance(now, datetime)
-        return now
+        return await self._pool.now()
 
     async def versions(self, bucket_id: int, *, prefix: str, place: Place | None, limit: int) -> list[SeenVersion]:
         """The versions after `place`, keys ascending, of one key the newest first. Empty at the end."""

@@ -1,0 +1,137 @@
+"""The only table of work to which a rule of object access does not apply, with the reason for each row. It is pure.
+
+Every other way to an object obeys every rule. One test crosses all ways with all rules and this table, and compares
+`modules` with the import contract for the engine's writes. The manual prints the table.
+"""
+
+from __future__ import annotations
+
+import enum
+from dataclasses import dataclass
+from typing import Final
+
+
+class Rule(enum.StrEnum):
+    """The values are the names in the manual."""
+
+    DENY = "Deny"
+    GRANTS = "grants and identity policies"
+    TENANT = "tenant isolation"
+    BUCKET_ID = "bucket identity"
+    PUBLIC_ACCESS_BLOCK = "public access block"
+    LOCK = "object lock"
+    QUOTA = "quota"
+    DEFAULT_ENCRYPTION = "default encryption"
+    RESERVED_KEYS = "reserved keys"
+    ACCESS_LOG = "access log"
+
+
+class Work(enum.StrEnum):
+    """The values are the names in the manual."""
+
+    LOG_DELIVERY = "delivery of access logs"
+    LIFECYCLE = "lifecycle rules"
+    ABANDONED_UPLOADS = "removal of abandoned uploads"
+    NOTIFICATIONS = "event notifications"
+    INDEXING = "building text and vector indexes"
+    EARLIER_UPLOAD = "completing an upload that began earlier"
+    PERSONALDB_ENTRIES = "PersonalDB entries"
+    IMPORT = "an import"
+    BACKUP = "backups and metadata snapshots"
+    RESTORE = "a full restore, and `anvil recover`"
+    BUCKET_RESTORE = "`backup restore --bucket`"
+
+
+@dataclass(frozen=True, slots=True)
+class Exemption:
+    work: Work
+    rules: tuple[Rule, ...]
+    reason: str
+    modules: tuple[str, ...] = ()
+    """The modules that change versions or uploads for this work without passing the gateway."""
+
+
+_PRINCIPAL: Final = (Rule.DENY, Rule.GRANTS, Rule.TENANT)
+
+EXEMPTIONS: Final = (
+    Exemption(
+        Work.LOG_DELIVERY,
+        (Rule.GRANTS,),
+        "As on AWS, the logging service is the principal, and the target bucket's policy or ACL must allow it. An "
+        "audit trail must not stop when the person who set it up leaves.",
+    ),
+    Exemption(
+        Work.LOG_DELIVERY,
+        (Rule.BUCKET_ID,),
+        "As on AWS, delivery resumes if the source's own tenant creates the target again. A target in another tenant "
+        "is bound by its id.",
+    ),
+    Exemption(
+        Work.LOG_DELIVERY,
+        (Rule.QUOTA,),
+        "Otherwise anyone who can fill the quota could switch logging off. Log objects still count towards the quota.",
+    ),
+    Exemption(Work.LOG_DELIVERY, (Rule.ACCESS_LOG,), "Each delivery would cause the next one."),
+    Exemption(
+        Work.LIFECYCLE,
+        (*_PRINCIPAL, Rule.ACCESS_LOG),
+        "As on AWS, the rules belong to the bucket and no policy stops them. Putting them needs `bucket:write` and is "
+        "audited. Watches and notifications report what they delete.",
+        ("anvil_site.node.lifecycle", "dataplane.jobs.cleanup.lifecycle"),
+    ),
+    Exemption(
+        Work.ABANDONED_UPLOADS,
+        (*_PRINCIPAL, Rule.ACCESS_LOG),
+        "The operator orders it with `ABANDONED_UPLOAD_SECONDS`. It removes only parts that never became an object.",
+        ("anvil_site.node.steward", "dataplane.jobs.cleanup.abandoned_uploads", "dataplane.jobs.steward_jobs"),
+    ),
+    Exemption(
+        Work.NOTIFICATIONS,
+        (*_PRINCIPAL, Rule.ACCESS_LOG),
+        "As on AWS, the configuration belongs to the bucket. Events carry no contents, and they go only to webhooks "
+        "that an administrator has created for the bucket's tenant.",
+    ),
+    Exemption(
+        Work.INDEXING,
+        (*_PRINCIPAL, Rule.ACCESS_LOG),
+        "An index belongs to its bucket and shows nothing by itself. Each search checks each hit against the rights "
+        "of its caller.",
+    ),
+    Exemption(
+        Work.EARLIER_UPLOAD,
+        (Rule.PUBLIC_ACCESS_BLOCK, Rule.DEFAULT_ENCRYPTION),
+        "As on AWS, an upload keeps the encryption and the ACL that it began with. `IgnorePublicAcls` still applies.",
+    ),
+    Exemption(
+        Work.PERSONALDB_ENTRIES,
+        (Rule.LOCK, Rule.DEFAULT_ENCRYPTION),
+        "Groups and their small entries are database rows, not objects. Large entries and projections are objects.",
+    ),
+    Exemption(
+        Work.IMPORT,
+        (Rule.LOCK,),
+        "An imported version gets no default retention, because it keeps the retention that it had. This needs "
+        "`s3:PutBucketObjectLockConfiguration`, whose holder could remove the default anyway.",
+    ),
+    Exemption(
+        Work.BACKUP,
+        (*_PRINCIPAL, Rule.ACCESS_LOG),
+        "The operator orders them and holds the server key. They copy encrypted bytes and change no object.",
+    ),
+    Exemption(
+        Work.RESTORE,
+        (*_PRINCIPAL, Rule.PUBLIC_ACCESS_BLOCK, Rule.QUOTA, Rule.DEFAULT_ENCRYPTION, Rule.ACCESS_LOG),
+        "The operator replaces the tables of an empty cluster, rules included, with an earlier state. The audit trail "
+        "records it.",
+    ),
+    Exemption(
+        Work.BUCKET_RESTORE,
+        (Rule.DENY, Rule.GRANTS, Rule.ACCESS_LOG),
+        "The operator has no IAM identity. Versions must keep their ids, dates and ciphertext, which PutObject cannot "
+        "do, so the command applies the other rules itself. The audit trail records it.",
+    ),
+)
+
+
+def is_exempt(work: Work | None, rule: Rule) -> bool:
+    return any(row.work is work and rule in row.rules for row in EXEMPTIONS)

@@ -1,0 +1,18 @@
+"""The page of the work to which a rule of object access does not apply."""
+
+from __future__ import annotations
+
+from dataplane.access.exemptions import EXEMPTIONS
+from docs.generator.markdown import page, table
+
+
+def exemptions_page() -> str:
+    return page(
+        "Exemptions from the rules of access",
+        "Every way to an object obeys the same rules, whether it is an S3 request, a native call or "
+        "[background work](../concepts/background-work.md#work-on-somebodys-behalf). This table lists all exceptions.",
+        table(
+            ("work", "is exempt from", "reason"),
+            [(row.work, ", ".join(row.rules), row.reason) for row in EXEMPTIONS],
+        ),
+    )

@@ -1,0 +1,50 @@
+"""Every way to an object, and the operations and jobs that are none."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from dataplane.access.exemptions import Work
+from tests.support.ways.background import BACKGROUND_WAYS
+from tests.support.ways.native import NATIVE_WAYS
+from tests.support.ways.s3 import S3_WAYS
+
+WAYS: Final = (*BACKGROUND_WAYS, *S3_WAYS, *NATIVE_WAYS)
+
+EXEMPT_JOBS: Final[Mapping[str, Work]] = {
+    "lease abandoned-uploads": Work.ABANDONED_UPLOADS,
+    "lease notifications": Work.NOTIFICATIONS,
+    "task NotifyWebhook": Work.NOTIFICATIONS,
+    "lease text-indexes": Work.INDEXING,
+    "lease vectors": Work.INDEXING,
+    "task EmbedDocuments": Work.INDEXING,
+    "lease backup": Work.BACKUP,
+    "lease metadata-snapshot": Work.BACKUP,
+    "lease restore": Work.RESTORE,
+}
+"""Jobs that reach objects without a principal, with their rows in the table of exemptions."""
+
+NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
+    "They concern a credential, a bucket or its configuration.": (
+        "ListBuckets",
+        "HeadBucket",
+        "AuthService.GetAccessToken",
+        *(f"BucketService.{name}" for name in ("CreateBucket", "GetBucket", "ListBuckets", "DeleteBucket")),
+        *(f"SearchService.{name}" for name in ("CreateIndex", "GetIndex", "ListIndexes", "DeleteIndex")),
+    ),
+    "Leases are rows beside the objects, and show nothing of them.": tuple(
+        f"LeaseService.{name}" for name in ("AcquireLease", "RenewLease", "ReleaseLease", "ListLeases")
+    ),
+    "They work on shards, and neither show nor change an object.": (
+        "task DeleteObject",
+        "task RepairBlob",
+        *(f"lease {name}" for name in ("scrub/N", "orphans/N", "losses", "moves", "rebalance")),
+    ),
+    "They count, or remove records that no request can reach any more.": (
+        "task DeleteBucket",
+        *(f"lease {name}" for name in ("journal", "usage", "forget-uploads", "server-key")),
+        *(f"lease {name}" for name in ("held-shards", "repair-rate", "healing-tally")),
+    ),
+}
+"""By reason, the operations and jobs that reach no object."""
