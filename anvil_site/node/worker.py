@@ -216,6 +216,7 @@ def _gateway_settings(options: Options, node: RunningNode, regions: RegionEndpoi
         website_domains=options.s3_website_domains,
         lists_usable_buckets=options.list_usable_buckets,
         trusted_proxies=options.trusted_proxies,
+        proxy_tls_version=options.proxy_tls_version,
         host_id=node.node_id,
         encrypts_at_rest=options.encrypt_at_rest,
         archives_need_restore=options.archives_need_restore,

@@ -18,7 +18,15 @@ def may_receive_logs(rules: BucketRules, target_owner: str, destination: Destina
     Policies name the keys as `prefix*`, on Ceph also as the bare prefix. An ACL that lets the group of log delivery
     write does so for the buckets of the same owner.
     """
-    values = {"aws:sourcearn": (ARN_PREFIX + source.bucket,), "aws:sourceaccount": (source.owner,)}
+    values = {
+        "aws:sourcearn": (ARN_PREFIX + source.bucket,),
+        "aws:sourceaccount": (source.owner,),
+        "aws:principalisawsservice": ("true",),
+        "aws:principalservicename": (SERVICE,),
+        "aws:principalservicenameslist": (SERVICE,),
+        "aws:resourceaccount": (target_owner,),
+        "s3:resourceaccount": (target_owner,),
+    }
     below = f"{destination.target_bucket}/{destination.prefix}"
     resources = (f"{below}{destination.folders}2", below)
     return decide_log_delivery(rules, resources, values.get, same_owner=source.owner == target_owner).allowed

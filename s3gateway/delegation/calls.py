@@ -11,13 +11,16 @@ from typing import Final
 from dataplane.access.mandates import Mandate
 from dataplane.contracts import BucketRecord, Principal
 from dataplane.crypto.request_signing import encoded_path
+from dataplane.crypto.signature import ALGORITHM
 from dataplane.errors import AccessDenied, DomainError, InvalidKey
 from s3gateway.accounting import Outcome
 from s3gateway.admission.inflight import Flights
+from s3gateway.auth.authenticate import IN_HEADER
+from s3gateway.auth.payload import EMPTY_SHA256
 from s3gateway.authorization.context import RequestContext
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error
-from s3gateway.http.request import S3Request
+from s3gateway.http.request import S3Request, Signature
 from s3gateway.http.response import Response
 from s3gateway.http.stream import no_body
 from s3gateway.native.refusals import to_domain_error
@@ -29,6 +32,8 @@ from s3gateway.services import Services
 USER_AGENT: Final = b"Anvil-background-work"
 """Identifies delegated operations in access logs and for `aws:UserAgent`."""
 _OPERATIONS: Final = {row.name: row for row in OPERATIONS}
+_SIGNATURE: Final = Signature(IN_HEADER, ALGORITHM, payload_hash=EMPTY_SHA256.encode())
+"""Background work sends no signature that could leak or be replayed, so policies against weak ones do not stop it."""
 _NO_HEADERS: Final[Mapping[bytes, bytes]] = {}
 
 
@@ -92,6 +97,7 @@ class DelegatedCalls:
             client_host=self.mandate.address or "",
             scheme="https" if self.mandate.secure else "http",
         )
+        request.signature = None if self.principal is None else _SIGNATURE
         request_id = secrets.token_hex(8).upper()
         context = RequestContext(
             request_id, request, operation, bucket.name, key, principal=self.principal, bucket=bucket

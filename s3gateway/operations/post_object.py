@@ -14,7 +14,7 @@ from urllib.parse import quote, urlsplit
 
 from dataplane.access.actions import OBJECT_WRITE
 from dataplane.contracts import DocumentKind, WriteKind
-from s3gateway.auth.authenticate import Authenticator
+from s3gateway.auth.authenticate import Authenticator, form_signature
 from s3gateway.auth.form import AUTHENTICATION_FIELDS, missing_field
 from s3gateway.auth.payload import UNSIGNED
 from s3gateway.auth.post_policy import parse_post_policy
@@ -64,12 +64,14 @@ async def post_object(call: Call) -> Response:
     if not fields.get("key"):
         raise missing_field("key")
     key = check_key(fields["key"].replace("${filename}", form.file_name))
-    principal = await Authenticator(call.directory, call.settings).authenticate_form(fields, time.time())
+    now_seconds = time.time()
+    principal = await Authenticator(call.directory, call.settings).authenticate_form(fields, now_seconds)
     if "policy" in fields:
         policy = parse_post_policy(fields["policy"])
-        policy.check({**fields, "bucket": call.bucket.name, "key": key}, time.time())
+        policy.check({**fields, "bucket": call.bucket.name, "key": key}, now_seconds)
         form.bound(policy.least_bytes, policy.most_bytes)
     call.context.principal, call.context.key = principal, key
+    call.request.signature = form_signature(fields, now_seconds)
     headers = _headers(fields)
     tags = parse_tagging(parse(fields["tagging"].encode())) if fields.get("tagging") else None
     await _require(call, headers, tags)

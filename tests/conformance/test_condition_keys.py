@@ -15,6 +15,7 @@ from botocore.exceptions import ClientError
 from tests.support.bucket_policies import hold_policy, statement
 from tests.support.identities import allow, document, name, new_user, trust
 from tests.support.requests.archives import tar_of
+from tests.support.requests.upload_form import form_body, post
 from tests.support.s3_node import App, S3Node, refusal
 
 DENIED = (403, "AccessDenied")
@@ -67,6 +68,25 @@ def test_how_a_request_is_signed(
     user = denied_user(s3_node, deny("s3:*", operator, key, value))
     by_header = user.raw("GET", f"/{bucket}/k").status
     assert (by_header, status(presigned(user, bucket)), status(presigned(user, bucket, "s3"))) == statuses
+
+
+@pytest.mark.parametrize(
+    ("operator", "key", "value", "statuses"),
+    [
+        ("StringEquals", "s3:authType", "POST", (403, 403)),
+        ("StringNotEquals", "s3:signatureversion", "AWS4-HMAC-SHA256", (204, 403)),
+        ("NumericGreaterThan", "s3:signatureAge", "600000", (204, 403)),
+        ("NumericLessThan", "s3:signatureAge", "600000", (403, 403)),
+        ("StringEquals", "s3:x-amz-content-sha256", "UNSIGNED-PAYLOAD", (403, 403)),
+    ],
+)
+def test_how_a_form_is_signed(
+    s3_node: S3Node, bucket: str, *, operator: str, key: str, value: str, statuses: tuple[int, ...]
+) -> None:
+    """The statuses are those of a form of Version 4 and one of Version 2."""
+    user = denied_user(s3_node, deny("s3:PutObject", operator, key, value))
+    forms = [user.s3(signature_version=version).generate_presigned_post(bucket, "k") for version in ("s3v4", "s3")]
+    assert tuple(post(s3_node.nobody, bucket, form_body(form["fields"], b"x")).status for form in forms) == statuses
 
 
 def test_the_resource_account_is_the_owner_of_the_bucket(s3_node: S3Node, s3: Any, bucket: str) -> None:
