@@ -43,7 +43,7 @@ from s3gateway.authorization.condition_values import ConditionValues, Known, req
 from s3gateway.authorization.relationships import PERMISSIONS, deciding, governs
 from s3gateway.http.client_address import origin_of
 from s3gateway.http.request import S3Request
-from s3gateway.operations.links import LINK, is_link
+from s3gateway.operations.links import is_link
 from s3gateway.settings import GatewaySettings
 from s3gateway.vectors.call import SERVICE, read_vector_policy
 
@@ -130,7 +130,7 @@ def _note(request: ExplainedRequest, action: S3Action, region: str) -> str:
     if request.is_partial:
         return "The listing shows only the folders and objects that relationships share."
     if version is not None and is_link(version) and action.name in ("s3:GetObject", "s3:GetObjectVersion"):
-        return f"The object is a link. A read also needs access to its target, {version.user_metadata[LINK]}."
+        return "The object is a link. A read also needs access to its target."
     if bucket is None or bucket.region == region or not action.concerns_object:
         return ""
     return f"The object's owner, ACL and tags were not checked. To include them, ask a node of {bucket.region}."

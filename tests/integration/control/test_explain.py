@@ -116,7 +116,9 @@ def test_the_object_and_the_prefix_count_as_in_a_request(
     ):
         assert explained(issued.access_key, action, f"photos-of-acme/{path}")["reason"] == reason, (action, path)
     ObjectVersionRow.objects.create(bucket_id=bucket.id, key="a-link", change=0, user_metadata={"anvil-link": "b"})
-    assert explained(issued.access_key, "s3:GetObject", "photos-of-acme/a-link")["note"].endswith("its target, b.")
+    assert explained(issued.access_key, "s3:GetObject", "photos-of-acme/a-link")["note"].endswith(
+        "access to its target."
+    )
 
 
 def test_other_services_are_decided_by_their_own_policies(issued: IssuedCredential, app: App) -> None:
