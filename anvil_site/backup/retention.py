@@ -65,10 +65,16 @@ def _intact_list(target: Target, backup_id: str) -> File:
 
 
 def _remove_content(target: Target, needed: Iterator[tuple[str, int]]) -> None:
-    wanted = next(needed, None)
+    wanted, previous = next(needed, None), ""
     for entry in target.entries(BLOBS):
         if (blob_id := blob_id_of(entry.name)) is None:
             continue
+        if blob_id < previous:
+            raise BackupFailed(
+                f"{target} lists {entry.name} out of order, so unneeded content cannot be told from needed content. "
+                "Use a store that sorts its listings."
+            )
+        previous = blob_id
         while wanted is not None and wanted[0] < blob_id:
             wanted = next(needed, None)
         if wanted is None or wanted[0] != blob_id:

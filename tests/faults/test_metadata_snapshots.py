@@ -81,6 +81,7 @@ def original(tmp_path_factory: pytest.TempPathFactory) -> Site:
         s3.create_bucket(Bucket="data")
         for key in ("small", "large"):
             s3.put_object(Bucket="data", Key=key, Body=BODIES[key])
+        node.command("backup_create", str(site.directory / "backups"))
         older = snapshots.wait_for_snapshot(databases).kept[-1]
         saved = {file: file.read_bytes() for file in snapshot_files(site.stores, older.prefix)}
         s3.put_object(Bucket="data", Key="newest", Body=BODIES["newest"])
@@ -129,7 +130,9 @@ def test_mistakes_are_refused_and_change_nothing(site: Site, databases: Database
     assert rows(databases.global_url, "SELECT name FROM control_region") == [("in-use",)]
 
 
-def test_a_lost_first_store_and_a_damaged_descriptor_lose_nothing(site: Site, databases: Databases) -> None:
+def test_a_lost_first_store_and_a_damaged_descriptor_lose_nothing(
+    site: Site, original: Site, databases: Databases
+) -> None:
     shutil.rmtree(site.stores[0])
     snapshots.flip_byte(snapshot_files([site.stores[1]], f"{site.snapshots[1].prefix}000000")[0])
 
@@ -138,6 +141,8 @@ def test_a_lost_first_store_and_a_damaged_descriptor_lose_nothing(site: Site, da
     assert (report["snapshot"], report["degraded_blobs"], report["missing_stores"]) == (site.snapshots[1].name, 1, [1])
     with site.running(databases) as node:
         assert site.read_all(node) == BODIES
+        # The recovered cluster is the same deployment, so it still owns its backups.
+        node.command("backup_create", str(original.directory / "backups"))
         assert "Another node" in recover(site.environ(databases), status=1)[1]
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -12,7 +13,7 @@ from anvil_site.backup.ownership import OWNER_FILE, ForeignPlaceError, Holdings,
 from anvil_site.backup.progress import Progress
 from anvil_site.backup.retention import keep_newest
 from anvil_site.backup.stored_blobs import stored_blobs
-from anvil_site.backup.target import FolderTarget, Target, write_file
+from anvil_site.backup.target import BackupFailed, Entry, FolderTarget, Target, write_file
 from anvil_site.backup.verify import verify
 from tests.support.backup_places import add_backup, blob_id, flip
 
@@ -97,6 +98,17 @@ def test_files_that_no_backup_wrote_stay(target: Target, tmp_path: Path) -> None
         write_file(target, name, b"x")
     keep_newest(target, [FIRST], 1)
     assert [name for name in others if not (tmp_path / name).exists()] == []
+
+
+def test_a_store_that_does_not_sort_its_listings_loses_no_content(target: Target, tmp_path: Path) -> None:
+    class Unsorted(FolderTarget):
+        def entries(self, folder: str) -> Iterator[Entry]:
+            return reversed(list(super().entries(folder)))
+
+    add_backup(target, FIRST, [1, 2, 3])
+    with pytest.raises(BackupFailed, match="out of order"):
+        keep_newest(Unsorted(tmp_path), [FIRST], 1)
+    assert content(target) == [1, 2, 3]
 
 
 def test_the_last_complete_backup_outlives_incomplete_ones(target: Target) -> None:
