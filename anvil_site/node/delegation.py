@@ -48,6 +48,7 @@ async def open_delegation(options: Options, engine: Engine, node_id: str) -> Asy
     settings = GatewaySettings(
         region=options.region,
         accountless_tenant=options.accountless_tenant,
+        proxy_tls_version=options.proxy_tls_version,
         host_id=node_id,
         encrypts_at_rest=options.encrypt_at_rest,
     )

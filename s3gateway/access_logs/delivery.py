@@ -28,6 +28,8 @@ logger = logging.getLogger(__name__)
 
 ROWS_AT_ONCE: Final = 5_000
 """Of one object: some ten megabytes at the most. The next object follows at once."""
+LONGEST_WAIT_SECONDS: Final = 7 * 86_400.0
+"""How long lines stay in the database while their target cannot store them."""
 
 PutLog = Callable[[BucketRecord, str, bytes], Awaitable[None]]
 """Stores a log object through the steps of PutObject."""
@@ -56,8 +58,9 @@ class LogDelivery:
                 except TargetRefusesError as error:
                     logger.warning("Access logs dropped", extra={"reason": str(error)})
                 except BadInput as error:  # For example, the key of the target's default encryption is disabled.
-                    reason = {"bucket": destination.target_bucket, "reason": str(error)}
-                    logger.warning("Access logs wait for their target bucket", extra=reason)
+                    expired = await self._rows.expire(destination.target_bucket, LONGEST_WAIT_SECONDS)
+                    message = "Access logs dropped" if expired else "Access logs wait for their target bucket"
+                    logger.warning(message, extra={"bucket": destination.target_bucket, "reason": str(error)})
 
     async def deliver(self, destination: Destination, *, even_for: Source | None = None) -> str | None:
         """The key of the last object made; None where nothing waited.

@@ -27,7 +27,7 @@ async def replica_of(call: Call, conditions: WriteConditions) -> WriteConditions
     """Return `conditions`, or the guards that a replica or import header asks for. Raises AccessDenied."""
     if (version_id := call.request.header(REPLICA)) is not None:
         _require_own_id(REPLICA_OF, version_id, conditions)
-        await call.authorization.require(Access(OBJECT_WRITE, ("s3:ReplicateObject",), call.bucket, call.key))
+        await _require_replicating(call)
         marker = Access(OBJECT_DELETE, ("s3:ReplicateDelete",), call.bucket, call.key)
         if call.request.method == "DELETE" and call.authorization.denies(marker):
             raise S3Error("AccessDenied")
@@ -39,6 +39,21 @@ async def replica_of(call: Call, conditions: WriteConditions) -> WriteConditions
         _require_own_id(IMPORT_OF, value, conditions)  # Earlier releases of the command send a bare id.
         return Guards(replica_of=value, is_moved=True)
     return conditions
+
+
+async def _require_replicating(call: Call) -> None:
+    """Raise AccessDenied for an ordinary writer.
+
+    A replica has the date that its writer chooses. An old date lets lifecycle rules expire the key's other versions
+    at once, so the writer needs the right to import, or must be allowed to delete those versions anyway.
+    """
+    authorization, bucket, key = call.authorization, call.bucket, call.key
+    await authorization.require(Access(OBJECT_WRITE, ("s3:ReplicateObject",), bucket, key))
+    may_import = await authorization.allows(Access(OBJECT_IMPORT, ("s3:ReplicateObject",), bucket, key))
+    if not may_import and not await authorization.allows(
+        Access(OBJECT_DELETE, ("s3:DeleteObjectVersion",), bucket, key)
+    ):
+        raise S3Error("AccessDenied", f"Writing a replica needs the grant {OBJECT_IMPORT} besides {OBJECT_WRITE}.")
 
 
 def replica_checksum(call: Call) -> Checksum | None:

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dataplane.metadata.versions.version_ids import created_of, new_id
+from dataplane.metadata.versions.version_ids import created_of, derived_id, new_id
 from tests.support.bucket_policies import hold_policy, statement
 from tests.support.requests.replication import ROLE, replicate, rule, status
 from tests.support.s3_node import S3Node, refusal
@@ -193,3 +193,12 @@ def test_what_is_refused(s3: Any, bucket: str, versioned: str, target: str) -> N
         409,
         "InvalidBucketState",
     )
+
+
+def test_an_ordinary_writer_cannot_choose_the_date_of_a_version(s3_node: S3Node, s3: Any, versioned: str) -> None:
+    old = {"x-anvil-replica-of": derived_id(datetime(2020, 1, 1, tzinfo=UTC), "a")}
+    writer = s3_node.add_app("default", ("object:write", f"{versioned}/*"), ("object:import", f"{versioned}/copies/*"))
+    assert writer.raw("PUT", f"/{versioned}/copies/a", headers=old, body=b"x").status == 200
+    refused = writer.raw("PUT", f"/{versioned}/a", headers=old, body=b"x")
+    assert (refused.status, b"object:import" in refused.body) == (403, True)
+    assert [found["Key"] for found in s3.list_object_versions(Bucket=versioned)["Versions"]] == ["copies/a"]

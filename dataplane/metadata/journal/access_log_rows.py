@@ -56,6 +56,13 @@ TAKE = statement(
 
 DELETE = statement(f"DELETE FROM {ACCESS_LOG} WHERE id = ANY (%(ids)s::bigint[])")
 
+EXPIRE = statement(
+    f"""
+    DELETE FROM {ACCESS_LOG}
+    WHERE target_bucket = %(target_bucket)s::text AND due < now() - make_interval(secs => %(seconds)s::float8)
+    """
+)
+
 FORGET = statement(f"DELETE FROM {ACCESS_LOG} WHERE target_bucket = %(target_bucket)s::text")
 
 
@@ -91,6 +98,10 @@ class AccessLogRows:
 
     async def delete(self, ids: Sequence[int]) -> None:
         await self._pool.execute(DELETE, {"ids": Int8Array(ids)})
+
+    async def expire(self, target_bucket: str, seconds: float) -> int:
+        """Delete the rows that have been due for longer than `seconds`, and return their number."""
+        return await self._pool.execute(EXPIRE, {"target_bucket": target_bucket, "seconds": seconds})
 
     async def forget(self, target_bucket: str) -> None:
         """What was meant for a bucket that is no more must not turn up in the next one of its name."""
