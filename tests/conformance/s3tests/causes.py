@@ -140,6 +140,7 @@ REMARKS: dict[str, str] = {
     "test_assume_role_with_web_identity_role_resource_tag": _RESOURCE_TAG,
     "test_delete_marker_nonversioned": _NO_FALSE_MARKER,
     "test_delete_marker_expiration": _NO_FALSE_MARKER,
+    "test_get_multipart_checksum_object_attributes": _PART_COUNT_IN_CHECKSUM,
     "test_multipart_use_cksum_helper_sha1": _PART_COUNT_IN_CHECKSUM,
     "test_multipart_use_cksum_helper_sha256": _PART_COUNT_IN_CHECKSUM,
     "test_delete_object_if_match": _IF_MATCH_OF_NOTHING,
