@@ -27,6 +27,7 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
 from s3gateway.operations.bucket_search import json_response
 from s3gateway.operations.call import Call
+from s3gateway.operations.copy_source import read_source
 from s3gateway.operations.sealing import unsealed
 
 _DIGITS: Final = 18
@@ -195,10 +196,14 @@ def _text(data: bytes) -> str:
 
 
 async def _payload_of_object(call: Call, kind: Kind, name: str) -> Payload:
-    """Raises `NoSuchKey`, `EntityTooLarge`, `InvalidArgument`."""
+    """Raises AccessDenied, `NoSuchKey`, `EntityTooLarge`, `InvalidArgument`."""
     if _SHA256(name) is None:
         raise InvalidArgument("sha256", name[:100], "a SHA-256 has 64 hexadecimal digits, in lower case")
-    version = await call.objects.open(call.bucket, f"{call.key}/{object_name(kind, name)}")
+    key = f"{call.key}/{object_name(kind, name)}"
+    if await call.authorization.allows(_writing(call, key)):  # a submitter needs no right to read its own upload
+        version = await call.objects.open(call.bucket, key)
+    else:
+        version = await read_source(call, call.bucket, key)
     if version.size > MAX_PAYLOAD_BYTES:
         raise EntityTooLarge(version.size, MAX_PAYLOAD_BYTES)
     if version.seal is not None:
@@ -207,7 +212,7 @@ async def _payload_of_object(call: Call, kind: Kind, name: str) -> Payload:
     async for piece in _read(call, version):
         digest.update(piece)
     if digest.hexdigest() != name:
-        raise InvalidArgument("sha256", name, f"the object has the hash {digest.hexdigest()}")
+        raise InvalidArgument("sha256", name, "the object has another hash; upload it again")
     return Payload(name, version.size, lambda: _read(call, version), None, PayloadObject(call.bucket, version))
 
 

@@ -77,6 +77,15 @@ def test_no_request_changes_a_payload(s3_node: S3Node, s3: Any, kind: str, reque
     s3.delete_object(**named)
 
 
+@pytest.mark.slow
+def test_a_submitter_learns_nothing_of_objects_that_it_may_not_use(s3_node: S3Node, bucket: str) -> None:
+    make_group(s3_node.main, bucket)
+    submitter = s3_node.add_app("default", ("object:write", f"{bucket}/notes"))
+    for digest in (DIGEST, "0" * 64):
+        query = f"personaldb&index=3&previous={'0' * 64}&sha256={digest}"
+        assert submitter.raw("POST", f"/{bucket}/notes", query).code == "AccessDenied"
+
+
 @contextmanager
 def unprotected(s3_node: S3Node, group: str) -> Iterator[None]:
     """Hide the group, so that its objects can be damaged as earlier versions allowed."""
