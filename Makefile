@@ -151,14 +151,21 @@ else
 	$(BIN)/pytest $(IN_PARALLEL) -m "not slow" --durations=20 --durations-min=2 $(QUICK_TIERS)
 endif
 
+.PHONY: test-tools
+test-tools: $(SLOW_TEST_TOOLS) ## Install the clients and programs that the slow tests need
+
 .PHONY: test-slow
-test-slow: $(DEV_STAMP) $(SLOW_TEST_TOOLS) ## Run all other tests, after installing the clients and programs that they need
+test-slow: $(DEV_STAMP) test-tools ## Run the slow tests, after installing the clients and programs that they need
 ifdef ARGS
-	$(BIN)/pytest -m slow $(ARGS)
+	$(BIN)/pytest -m "slow and not long" $(ARGS)
 else
-	$(BIN)/pytest $(IN_PARALLEL) -m slow --durations=40 --durations-min=5 \
+	$(BIN)/pytest $(IN_PARALLEL) -m "slow and not long" --durations=40 --durations-min=5 \
 		|| { test $$? -eq 1 && $(BIN)/python -m tests.second_try; }
 endif
+
+.PHONY: test-long
+test-long: $(DEV_STAMP) test-tools ## Run the long variants of slow tests, which CI leaves out
+	$(BIN)/pytest $(IN_PARALLEL) -m long --durations=20 $(ARGS)
 
 .PHONY: interop
 interop: $(DEV_STAMP) $(SLOW_TEST_TOOLS) ## Move 1 GiB and 2,000 files with each S3 client

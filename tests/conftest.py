@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from django.test import override_settings
 from pytest_django import DjangoDbBlocker
 
 from tests.support.node_process import compile_once
@@ -40,6 +41,14 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Starts the long upgrade tests first: two processes take the files in order, and the last ones must be short."""
     items.sort(key=lambda item: "upgrade" not in item.path.parts)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def fast_password_hashes() -> Iterator[None]:
+    """Avoid 0.4 s of PBKDF2 for each console user that a test creates in this process. Nodes keep the real hasher."""
+    hashers = ["tests.support.doubles.fast_hasher.FastHasher"]
+    with override_settings(PASSWORD_HASHERS=hashers):
+        yield
 
 
 @pytest.fixture(scope="session")

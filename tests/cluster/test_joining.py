@@ -42,7 +42,7 @@ GUIDE = {
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Its first node, alone."""
-    with empty_cluster(tmp_path_factory.mktemp("joining") / "cluster") as cluster:
+    with empty_cluster(tmp_path_factory.mktemp("joining") / "cluster", migrated=True) as cluster:
         first = cluster.add({"ENABLE_MDNS": "true"})
         first.start("--init-cluster")
         first.wait_ready()
@@ -92,10 +92,11 @@ def test_a_node_that_is_told_no_address_finds_the_others(cluster: Cluster) -> No
             wait_until(lambda member=member: both <= alive(member), f"{member.host.name} knows both", JOIN_SECONDS)
 
 
+@pytest.mark.long
 def test_two_halves_that_formed_apart_say_so_and_become_one(tmp_path: Path) -> None:
     """Nobody is told an address: all that they share is the databases."""
     seen_often = {"REPAIR_GRACE_SECONDS": "20"}
-    with empty_cluster(tmp_path / "cluster", options=seen_often) as cluster:
+    with empty_cluster(tmp_path / "cluster", options=seen_often, migrated=True) as cluster:
         members = [cluster.add() for _ in range(4)]
         halves = members[:2], members[2:]
         with cluster.network.cut(*([member.host for member in half] for half in halves)):

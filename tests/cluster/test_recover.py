@@ -182,6 +182,7 @@ def assert_everything_is_back(disaster: Disaster, node: Node) -> None:
     assert ConsolePerson(console, "ada", PASSWORD).get("")[0] == 200
 
 
+@pytest.mark.long
 def test_all_nodes_recover_into_new_databases(disaster: Disaster, tmp_path: Path) -> None:
     disaster = disaster.copied_to(tmp_path, NAMES)
     server = Cluster(tmp_path / "postgresql")

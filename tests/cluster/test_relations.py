@@ -26,7 +26,7 @@ HAS, HAS_NOT = (
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with running_cluster(tmp_path_factory.mktemp("cluster"), nodes=NODES) as cluster:
+    with running_cluster(tmp_path_factory.mktemp("cluster"), nodes=NODES, migrated=True) as cluster:
         one = cluster.members[0]
         one.app.s3().create_bucket(Bucket="photos")
         one.app.s3().put_object(Bucket="photos", Key="2026/sea", Body=b"sea")

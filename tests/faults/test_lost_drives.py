@@ -115,6 +115,7 @@ def test_the_published_status_of_the_database_is_shown(node: DamagedNode) -> Non
             (published or DatabaseStatus(str(layout.root), 0)).write(layout)
 
 
+@pytest.mark.long
 def test_a_drive_that_hangs_turns_read_only_fails_and_is_missing_at_the_start(tmp_path: Path) -> None:
     if reason := why_not(tmp_path):
         pytest.skip(reason)

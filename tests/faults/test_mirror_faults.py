@@ -25,6 +25,10 @@ MARK = "a-key-that-is-easy-to-find"
 REBUILT = "The embedded database was rebuilt from a mirror"
 
 
+def long_cases(*values: str) -> list[object]:
+    return [pytest.param(value, marks=pytest.mark.long) for value in values]
+
+
 def die_at(node: DriveNode, point: str) -> None:
     life = node.launch(ANVIL_FAILPOINTS=f"{point}=kill")
     assert life.process.wait(PATIENCE_SECONDS) == -signal.SIGKILL, life.log_text()
@@ -114,7 +118,7 @@ def test_flipped_bytes_in_mirrors_are_never_restored(tmp_path: Path) -> None:
         assert has_mark(node)
 
 
-@pytest.mark.parametrize("part", ["base backup", "WAL"])
+@pytest.mark.parametrize("part", ["base backup", *long_cases("WAL")])
 def test_a_scrub_replaces_a_damaged_mirror(part: str, tmp_path: Path) -> None:
     with drive_node(tmp_path, 2, {"SCRUB_INTERVAL_SECONDS": "3"}) as node:
         node.start()
@@ -136,7 +140,7 @@ def test_a_scrub_replaces_a_damaged_mirror(part: str, tmp_path: Path) -> None:
         assert has_mark(node)
 
 
-@pytest.mark.parametrize("damage", ["table", "WAL", "checkpointed WAL", "control file", "older copy"])
+@pytest.mark.parametrize("damage", ["table", "WAL", *long_cases("checkpointed WAL", "control file", "older copy")])
 def test_a_damaged_primary_is_rebuilt_from_a_mirror(damage: str, tmp_path: Path) -> None:
     with drive_node(tmp_path, 2) as node:
         node.start()
@@ -166,6 +170,7 @@ def test_a_damaged_primary_is_rebuilt_from_a_mirror(damage: str, tmp_path: Path)
         assert [line["path"] for line in node.logged(REBUILT)] == [str(node.paths[0])]
 
 
+@pytest.mark.long
 def test_mirrors_stay_bounded_and_follow_the_option(tmp_path: Path) -> None:
     with drive_node(tmp_path, 6) as node:
         node.start()
@@ -192,7 +197,7 @@ def test_mirrors_stay_bounded_and_follow_the_option(tmp_path: Path) -> None:
 
 
 @needs_mounts
-@pytest.mark.parametrize("fault", ["full", "read-only", "hangs"])
+@pytest.mark.parametrize("fault", ["full", *long_cases("read-only", "hangs")])
 def test_writes_go_on_when_a_mirror_drive_fails(fault: str, tmp_path: Path) -> None:
     with real_drive(tmp_path, "d2") as drive, drive_node(tmp_path, 3) as node, ExitStack() as stack:
         node.start()
@@ -224,7 +229,7 @@ def test_writes_go_on_when_a_mirror_drive_fails(fault: str, tmp_path: Path) -> N
 
 
 @needs_mounts
-@pytest.mark.parametrize("fault", ["fails", "hangs"])
+@pytest.mark.parametrize("fault", ["fails", *long_cases("hangs")])
 def test_the_database_leaves_a_drive_that_fails_under_it(fault: str, tmp_path: Path) -> None:
     with real_drive(tmp_path, "d1") as drive, drive_node(tmp_path, 4) as node, ExitStack() as stack:
         node.start()

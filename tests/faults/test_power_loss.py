@@ -94,6 +94,7 @@ def test_what_was_acknowledged_survives_power_losses(drives: list[CrashableDrive
     assert report.acknowledged() > 0
 
 
+@pytest.mark.long
 def test_a_node_that_does_not_sync_is_found_out(drives: list[CrashableDrive], tmp_path: Path) -> None:
     forgetful = tmp_path / "forgetful"
     forgetful.mkdir()

@@ -34,7 +34,7 @@ SCENARIOS = {
 }  # fmt: skip
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_every_cell_is_measured_without_errors(tmp_path: Path) -> None:
     output = tmp_path / "result.md"
     finished = subprocess.run(

@@ -18,6 +18,7 @@ pytestmark = pytest.mark.timeout(1800)
 WITHOUT_MIRRORS = "5d7618d7"
 
 
+@pytest.mark.long
 def test_released_data_is_mirrored_after_kills_and_after_a_rollback(tmp_path: Path) -> None:
     released = software_or_skip(WITHOUT_MIRRORS)
     with drive_node(tmp_path, 6) as node:

@@ -103,13 +103,14 @@ def running_cluster(
     nodes: int,
     options: Mapping[str, str] | None = None,
     pooled: bool = False,
+    migrated: bool = False,
     software: Software = PRESENT,
 ) -> Iterator[Cluster]:
-    """`nodes` that start at once on empty databases, ready, with a first app. `pooled` as `shared_databases` has it.
+    """`nodes` that start at once on empty databases, ready, with a first app. See `shared_databases` for the flags.
 
     The calling thread is on their network inside the block, and nowhere else.
     """
-    with empty_cluster(directory, options=options, pooled=pooled) as cluster:
+    with empty_cluster(directory, options=options, pooled=pooled, migrated=migrated) as cluster:
         for _ in range(nodes):
             cluster.add().software = software
         first, *others = cluster.members
@@ -125,13 +126,16 @@ def running_cluster(
 
 @contextmanager
 def empty_cluster(
-    directory: Path, *, options: Mapping[str, str] | None = None, pooled: bool = False
+    directory: Path, *, options: Mapping[str, str] | None = None, pooled: bool = False, migrated: bool = False
 ) -> Iterator[Cluster]:
     """The same before its first node."""
     network = Network()
     try:
         database, tests = network.host("database"), network.host("tests")
-        with shared_databases(directory / "database", database, pooled=pooled) as databases, tests.entered():
+        with (
+            shared_databases(directory / "database", database, pooled=pooled, migrated=migrated) as databases,
+            tests.entered(),
+        ):
             cluster = Cluster(directory, network, database, databases, options or {})
             try:
                 yield cluster

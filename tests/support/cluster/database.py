@@ -11,6 +11,7 @@ from pathlib import Path
 
 from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres, create_databases
 from tests.support.cluster.network import Host
+from tests.support.node_process import give_database
 from tests.support.postgres import TEST_SETTINGS, Databases
 from tests.support.programs.pgbouncer import pgbouncer
 
@@ -20,10 +21,11 @@ _ACCESS = "local all all trust\nhost all all samenet trust\n"
 
 
 @contextmanager
-def shared_databases(directory: Path, host: Host, *, pooled: bool) -> Iterator[Databases]:
+def shared_databases(directory: Path, host: Host, *, pooled: bool, migrated: bool = False) -> Iterator[Databases]:
     """Two empty databases. They are reached over the network where the hosts have one of their own.
 
     `pooled`: through a PgBouncer that pools by transaction, on the same host.
+    `migrated`: with the tables already there, which saves the first node the migrations.
     """
     directory.mkdir(parents=True)
     access = directory / "access.conf"
@@ -32,6 +34,9 @@ def shared_databases(directory: Path, host: Host, *, pooled: bool) -> Iterator[D
     settings = {**TEST_SETTINGS, "hba_file": str(access)}
     if host.namespace is not None:
         settings["listen_addresses"] = host.address
+    if migrated:
+        give_database(directory)
+        (directory / "postgres").rename(directory / "server")
     server = EmbeddedPostgres(directory / "server", settings=settings)
     with host.entered():
         server.start()
