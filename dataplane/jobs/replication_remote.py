@@ -152,8 +152,11 @@ class RemoteDestination:
         ids = replica.version_ids or ((attempt.replica_id,) if state.untracked else ())
         found = [version for each in ids if (version := await self._there.find(attempt.key, each)) is not None]
         if any(each.seen is None for each in found) and (state.verify or not replica.version_ids):
-            raise DestinationDownError(
-                f"The replicas in {self._name!r} cannot be checked. Allow the remote's credential to read them."
+            if replica.version_ids == (attempt.replica_id,):
+                return []  # Another Anvil ignores a version that it has already, so it can be sent again.
+            raise NotRetriedError(
+                f"The replica in {self._name!r} cannot be checked. Allow the remote's key to read and list versions, "
+                "then run `anvil admin replication start`."
             )
         if found or replica.version_ids or not state.untracked:
             return found
@@ -203,7 +206,10 @@ class RemoteDestination:
             Attribute.ACL: wanted.acl,
         }
         unsettled = frozenset(attribute for attribute, value in set_now.items() if value)
-        sent = None if written.version_id is None and attempt.source is not None else wanted
+        former = attempt.record.state.replicas.get(self._name, Replica()).sent or Attributes()
+        sent: Attributes | None = replace(wanted, acl=former.acl)  # The ACL is set in a request of its own.
+        if written.version_id is None and attempt.source is not None:
+            sent = None
         attempt.record.set(self._name, Replica(ids, sent, unsettled, omitted=written.omitted))
         if sent is None or unsettled:
             await attempt.record.save()

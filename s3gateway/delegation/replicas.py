@@ -24,6 +24,7 @@ from s3gateway.operations.new_object import admit_object
 _READ: Final = "s3:GetObjectVersionForReplication"
 _WRITE: Final = "s3:ReplicateObject"
 _DELETE: Final = "s3:ReplicateDelete"
+_ACL: Final = "s3:PutObjectAcl"
 _TAG: Final = "s3:ReplicateTags"
 
 Update = Callable[[Call, ObjectVersion, ObjectAttributes], Awaitable[None]]
@@ -109,6 +110,10 @@ async def _attributes(
     elif call.public_access.block_public_acls and (allowed := without_public(acl)) != acl:
         omitted.append(f"The public grants of the ACL were left out because {bucket.name!r} has BlockPublicAcls.")
         acl = allowed
+    kept = private(owner) if replica is None else (*private(owner), *read_acl(replica.acl, owner))
+    if not set(acl) <= set(kept) and call.authorization.denies(_access(call, actions.OBJECT_ACL, _ACL, Known())):
+        omitted.append(f"Grants of the ACL were left out because a policy denies {_ACL} in {bucket.name!r}.")
+        acl = tuple(grant for grant in acl if grant in kept)
     tags = source.tags
     present_tags = {} if replica is None else replica.tags
     known = Known(request_tags=tags, existing_tags=present_tags)

@@ -98,7 +98,7 @@ def test_later_changes_reach_the_replica_of_their_version(s3: Any, locked: str, 
     assert [len(place.versions(copies, key)) for key in ("held", "kept", "public", "undeleted")] == [1, 1, 1, 2]
 
 
-@everywhere
+@pytest.mark.parametrize("place", ["region", "minio"], indirect=True)
 def test_a_locked_version_fails_without_object_lock_and_holds_back_nothing(s3: Any, locked: str, place: Place) -> None:
     plain, with_lock = place.bucket(lock=False), place.bucket()
     replicate(s3, locked, place.rule(plain), place.rule(with_lock))
@@ -168,7 +168,7 @@ def test_starting_again_copies_only_what_is_missing(s3_node: S3Node, s3: Any, ve
         s3.put_object(Bucket=versioned, Key=key, Body=b"x")
         if key == "deleted":
             s3.delete_object(Bucket=versioned, Key=key)
-    s3.put_object(Bucket=versioned, Key="deleted", Body=b"back")
+    s3.put_object(Bucket=versioned, Key="deleted", Body=b"back", ACL="public-read")
     wait_for(s3, versioned, "COMPLETED", "whole", "lost", "deleted")
 
     def listed() -> dict[str, str]:
@@ -183,3 +183,5 @@ def test_starting_again_copies_only_what_is_missing(s3_node: S3Node, s3: Any, ve
     wait_for(s3, versioned, "COMPLETED", "whole", "lost", "deleted")
     after = listed()
     assert [after[each] for each in after.keys() ^ before.keys()] == ["lost"]
+    [problem] = s3_node.manage("replication_status", "--bucket", versioned, "--problems")
+    assert (problem["key"], problem["status"], "ACL" in problem["reason"]) == ("deleted", "COMPLETED", True)

@@ -55,16 +55,17 @@ def test_rights_are_checked_for_each_copy(s3_node: S3Node, s3: Any, versioned: s
         s3_node,
         target,
         statement(target, "s3:ReplicateObject", "/closed/*", Effect="Deny"),
-        statement(target, "s3:ReplicateDelete", Effect="Deny"),
+        statement(target, ["s3:ReplicateDelete", "s3:ReplicateTags", "s3:PutObjectAcl"], Effect="Deny"),
     )
     hold_policy(s3_node, versioned, statement(versioned, "s3:GetObjectVersionForReplication", "/hid*", Effect="Deny"))
     s3.delete_object(Bucket=versioned, Key="theirs")
     s3.put_object(Bucket=versioned, Key="theirs", Body=b"after the marker")
     for key in ("closed/a", "hidden", "open"):
-        s3.put_object(Bucket=versioned, Key=key)
+        s3.put_object(Bucket=versioned, Key=key, ACL="public-read", Tagging="a=b")
     wait_for(s3, versioned, "COMPLETED", "open", "theirs")
     wait_for(s3, versioned, "FAILED", "closed/a", "hidden")
     assert keys(s3, target) == ["open", "theirs"]
+    assert (is_public(s3, target, "open"), s3.get_object_tagging(Bucket=target, Key="open")["TagSet"]) == (False, [])
     assert "DeleteMarkers" not in s3.list_object_versions(Bucket=target)
 
     iam = s3_node.main.client("iam")
