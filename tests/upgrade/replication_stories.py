@@ -68,8 +68,8 @@ def earlier_replicas_at_minio_are_found_and_get_their_holds(world: World) -> Ite
         yield
         raise
     s3 = world.s3
-    _create(s3, "offsite")
-    replicate(s3, "offsite", rule("replicas"))
+    _create(s3, "offsite", "onsite")
+    replicate(s3, "offsite", rule("onsite"))
     if not _replicates(world, "offsite"):
         yield
         pytest.skip("The release has no remotes.")
