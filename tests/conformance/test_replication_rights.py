@@ -83,7 +83,9 @@ def test_the_destinations_settings_apply_and_the_status_says_what_is_missing(
     s3.put_bucket_encryption(Bucket=target, ServerSideEncryptionConfiguration={"Rules": [default]})
     s3.put_public_access_block(Bucket=target, PublicAccessBlockConfiguration={"BlockPublicAcls": True})
     hold_policy(s3_node, versioned, statement(versioned, "s3:PutObject", "/guest-*"))
-    replicate(s3, versioned, rule(target))
+    replicate(s3, versioned, with_markers(target))
+    hold_policy(s3_node, target, statement(target, "s3:ReplicateDelete", Effect="Deny"))
+    s3.delete_object(Bucket=versioned, Key="public")
     s3.put_object(Bucket=versioned, Key="public", Body=b"text", ACL="public-read")
     s3.put_object(Bucket=versioned, Key="sealed", ServerSideEncryption="aws:kms", SSEKMSKeyId=key["arn"])
     s3_node.other.s3().put_object(Bucket=versioned, Key="guest-offer", Body=b"secret")
@@ -99,9 +101,12 @@ def test_the_destinations_settings_apply_and_the_status_says_what_is_missing(
     assert [(each["key"], each["status"]) for each in problems] == [
         ("guest-offer", "FAILED"),
         ("public", "COMPLETED"),
+        ("public", "FAILED"),
         ("sealed", "FAILED"),
     ]
-    for problem, cause in zip(problems, ("another tenant", "BlockPublicAcls", "SSE-KMS"), strict=True):
+    for problem, cause in zip(
+        problems, ("another tenant", "BlockPublicAcls", "s3:ReplicateDelete", "SSE-KMS"), strict=True
+    ):
         assert cause in problem["reason"]
     assert "guest-offer" not in "".join(line for line in s3_node.process.log.read_text().splitlines() if "Task" in line)
 

@@ -42,7 +42,9 @@ def stored_replication_rules_go_on_and_stay_in_their_tenant(world: World) -> Ite
     s3.delete_bucket(Bucket="abandoned")
     world.rest("POST", "/api/v1/tenants/", {"name": "squatter"})
     issued = world.rest("POST", "/api/v1/apps/", {"tenant": "squatter", "name": "root"})
-    world.rest("POST", "/api/v1/grants/", {"app": "squatter/root", "action": "*", "resource": "*"})
+    world.manage(
+        "policies_grant", "--tenant-name", "squatter", "--app-name", "root", "--action", "*", "--resource", "*"
+    )
     squatter = world.app(issued).s3()
     _create(squatter, "abandoned")
     squatter.put_bucket_acl(Bucket="abandoned", ACL="public-read-write")
