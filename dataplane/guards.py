@@ -72,6 +72,8 @@ class ImportedVersion:
     replaces: Observed | None = None
     """The null version that it must replace. Without this, no version with its id may exist."""
     skips_default_retention: bool = False
+    is_noncurrent: bool = False
+    """Whether it must go below a newer version. Otherwise a deleted object could reappear."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -207,12 +207,14 @@ class KeySync:
             )
         hidden = self._hidden_by(version, replaced)
         attributes = self._source_attributes(listed)
+        needs_no_retention = attributes.retention is None and not listed.is_marker
         imported = ImportedVersion(
             NULL_VERSION if version.target_id == NULL else version.target_id,
             version.created,
             hidden.observed if hidden else None,
             replaced.observed if replaced else None,
-            self.facts.target_has_default_retention and not listed.is_marker and attributes.retention is None,
+            skips_default_retention=self.facts.target_has_default_retention and needs_no_retention,
+            is_noncurrent=not listed.is_latest,
         )
         try:
             copied = self.copier.copy(listed, imported, attributes)

@@ -37,9 +37,10 @@ def put(app: App, bucket: str, version_id: str, created: datetime, **fields: obj
 
 def test_foreign_ids_are_kept_and_ordered_by_time(s3_node: S3Node, s3: Any, versioned: str) -> None:
     minio_id, marker_id, app = str(uuid.uuid4()), str(uuid.uuid4()), s3_node.main
+    assert put(app, versioned, minio_id, day(3), noncurrent="true").status == 412
     assert app.raw("DELETE", f"/{versioned}/k", headers=header(marker_id, day(4))).status == 204
     for version_id, number in ((minio_id, 3), ("null", 1), (AWS_ID, 2)):
-        assert put(app, versioned, version_id, day(number)).status == 200
+        assert put(app, versioned, version_id, day(number), noncurrent="true").status == 200
         assert put(app, versioned, version_id, day(number)).status == 412
     found = s3.list_object_versions(Bucket=versioned)
     assert [(each["VersionId"], each["IsLatest"]) for each in found["DeleteMarkers"]] == [(marker_id, True)]

@@ -15,9 +15,9 @@ import pytest
 
 from dataplane.metadata.versions.version_ids import derived_id
 from tests.support.bucket_policies import statement
+from tests.support.doubles.import_source import ImportSource, SourceBucket, SourceObject, import_source
 from tests.support.node_process import running_node
 from tests.support.programs.import_command import Importer, content, history, make_bucket, public_policy, upload
-from tests.support.programs.import_source import ImportSource, SourceBucket, SourceObject, import_source
 from tests.support.programs.other_stores import garage, seaweedfs
 from tests.support.s3_node import App, S3Node
 
@@ -80,9 +80,9 @@ def test_buckets_in_several_regions_keep_ids_and_etags(importer: Importer, aws: 
         SourceObject("k", [b"older"], "2020-01-02T00:00:00Z", "UIORUnfndfiufdisojhr398493jfdkjF"),
         SourceObject("odd", [b"x"], version_id="3/L4kqtJl40Nr8X8gdRQBpUMLUo"),
     ]
-    aws.buckets[europe] = SourceBucket(versions, documents=VERSIONING)
+    aws.buckets[europe] = SourceBucket(versions, "eu-west-1", VERSIONING)
     extracting = {"x-amz-meta-snowball-auto-extract": "true"}
-    aws.buckets[america] = SourceBucket([SourceObject("tar", [archive.getvalue()], headers=extracting)])
+    aws.buckets[america] = SourceBucket([SourceObject("tar", [archive.getvalue()], headers=extracting)], "us-west-2")
     run = importer.run("old:")
     assert run.status == 0, run.messages
     assert run.counts == {europe: {"copied": 3, "changed": 2}, america: {"copied": 1, "changed": 1}}

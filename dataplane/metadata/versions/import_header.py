@@ -1,8 +1,8 @@
 """The value of `x-anvil-import-of`, which `anvil import s3` writes and the gateway reads. Pure.
 
-Format: `id=ID&created=TIME[&current=TIME/ETAG][&replaces=TIME/ETAG][&default-retention=skip]`, encoded as a query
-string, with ISO 8601 times. Nodes of earlier releases accept only a bare version id, so they refuse this form by name
-instead of ignoring its conditions. Unknown fields are refused for the same reason.
+Format: `id=ID&created=TIME[&current=TIME/ETAG][&replaces=TIME/ETAG][&default-retention=skip][&noncurrent=true]`,
+encoded as a query string, with ISO 8601 times. Nodes of earlier releases accept only a bare version id, so they refuse
+this form by name instead of ignoring its conditions. Unknown fields are refused for the same reason.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from dataplane.contracts import NULL_VERSION
 from dataplane.guards import ImportedVersion, Observed
 from dataplane.metadata.versions.version_ids import can_keep
 
-_FIELDS: Final = frozenset(("id", "created", "current", "replaces", "default-retention"))
+_FIELDS: Final = frozenset(("id", "created", "current", "replaces", "default-retention", "noncurrent"))
 _EARLIEST: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -26,6 +26,8 @@ def write_import(imported: ImportedVersion) -> str:
             fields[name] = f"{observed.modified.isoformat()}/{observed.etag}"
     if imported.skips_default_retention:
         fields["default-retention"] = "skip"
+    if imported.is_noncurrent:
+        fields["noncurrent"] = "true"
     return urlencode(fields)
 
 
@@ -34,9 +36,9 @@ def read_import(value: str) -> ImportedVersion:
     pairs = parse_qsl(value, keep_blank_values=True)
     fields = dict(pairs)
     if len(fields) < len(pairs) or not {"id", "created"} <= fields.keys() <= _FIELDS:
-        raise ValueError("It needs id and created, and may have current, replaces and default-retention, once each.")
-    if fields.get("default-retention", "skip") != "skip":
-        raise ValueError("The only value of default-retention is skip.")
+        raise ValueError(f"It needs id and created, and may have each of these once: {', '.join(sorted(_FIELDS))}.")
+    if fields.get("default-retention", "skip") != "skip" or fields.get("noncurrent", "true") != "true":
+        raise ValueError("The only value of default-retention is skip, and that of noncurrent is true.")
     created = _time("created", fields["created"])
     is_null = fields["id"] == "null"
     if not is_null and not can_keep(fields["id"], created):
@@ -49,6 +51,7 @@ def read_import(value: str) -> ImportedVersion:
         _observed(fields, "current"),
         _observed(fields, "replaces"),
         skips_default_retention="default-retention" in fields,
+        is_noncurrent="noncurrent" in fields,
     )
 
 

@@ -58,10 +58,11 @@ def admit_import(held: HeldKey, imported: ImportedVersion, *, is_marker: bool) -
         if replaced.created > imported.created:
             raise PreconditionFailed("the imported version is not older than the one that it replaces")
         held.require_removable(replaced)
-    if current is None or current is replaced:
-        return replaced, True
-    latest = (current.created, current.version_id) < (imported.created, imported.version_id)
-    if latest and _observed(current) != imported.current:
+    other = None if current is replaced else current
+    latest = other is None or (other.created, other.version_id) < (imported.created, imported.version_id)
+    if latest and imported.is_noncurrent:
+        raise PreconditionFailed("a newer version exists")
+    if latest and other is not None and _observed(other) != imported.current:
         raise PreconditionFailed("the current version is as the import last saw it")
     return replaced, latest
 
