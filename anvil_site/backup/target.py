@@ -130,8 +130,8 @@ class FolderTarget:
         path = self._root / name
         try:
             path.unlink(missing_ok=True)
-            if path.parent != self._root:
-                path.parent.rmdir()  # cheaper than to look whether it is empty
+            for folder in Path(name).parents[:-2]:  # The top folders stay.
+                (self._root / folder).rmdir()  # This is cheaper than checking whether it is empty.
         except OSError as error:
             if error.errno not in (errno.ENOENT, errno.ENOTEMPTY, errno.EEXIST):
                 raise BackupFailed(f"{path} cannot be removed: {error}") from error

@@ -82,13 +82,13 @@ def test_backups_without_an_id_are_extended_only_by_the_cluster_that_recognizes_
     assert (complete_backups(target), content(target)) == ([FIRST, THIRD], [1, 3])
 
 
-def test_content_stays_as_long_as_a_backup_needs_it(target: Target) -> None:
+def test_content_stays_as_long_as_a_backup_needs_it(target: Target, tmp_path: Path) -> None:
     for backup_id, blobs in ((FIRST, [1, 2]), (SECOND, [2, 3]), (THIRD, [3, 4])):
         add_backup(target, backup_id, blobs)
     write_file(target, "backups/20260102T120000Z/global/of_a_killed_one", b"x")
     assert keep_newest(target, [FIRST, SECOND, THIRD], 2).removed == [FIRST]
     assert content(target) == [2, 3, 4]
-    assert {entry.name.split("/")[1] for entry in target.entries("backups")} == {SECOND, THIRD}
+    assert {folder.name for folder in (tmp_path / "backups").iterdir()} == {SECOND, THIRD}
 
 
 def test_files_that_no_backup_wrote_stay(target: Target, tmp_path: Path) -> None:
