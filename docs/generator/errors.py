@@ -61,10 +61,10 @@ MALFORMED: Final = (
     ("key with NUL, broken percent-encoding or invalid UTF-8", "400 InvalidURI"),
     ("key below `_anvil/`, in any spelling", "403 UnauthorizedReservedNamespace"),
     (
-        "request smuggling: Content-Length with chunked encoding, two lengths or hosts, an invalid Host, control "
-        "characters, Transfer-Encoding in HTTP/1.0",
+        "request smuggling: Content-Length with chunked encoding, two lengths or hosts, control characters",
         "400, and the connection is closed",
     ),
+    ("an invalid Host, or Transfer-Encoding in HTTP/1.0", "400, and the connection is closed"),
     (
         "HTTP/2 rapid reset, floods of CONTINUATION, SETTINGS, PING or empty frames, header bombs",
         "GOAWAY with ENHANCE_YOUR_CALM",

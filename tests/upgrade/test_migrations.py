@@ -24,6 +24,7 @@ from tests.upgrade.checkout import released_paths_or_skip, releases
 FOLDERS = {"control": "control/migrations", "metadata": "dataplane/metadata/migrations"}
 HARMLESS = {
     ("control.0019_tenant_admins", "control_adminuser"): "a row for each administrator; old rows meet the new rules",
+    ("control.0022_logging_targets", "any"): "inserts a row for each bucket that logs to another tenant",
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
 }
 """Why a migration may do to a table what `dangers` objects to."""
