@@ -18,7 +18,7 @@ from anvil_site.s3client.failures import Hopeless, UsageMistaken
 from dataplane.crypto.request_signing import Credential
 
 DEFAULT_ATTEMPTS: Final = 5
-_ROLE_PROVIDERS: Final = ("assume-role", "assume-role-with-web-identity", "sso")
+_ROLE_PROVIDERS: Final = ("assume-role", "sso")
 _CREDENTIAL_VARIABLES: Final = ("AWS_WEB_IDENTITY_", "AWS_CONTAINER_", "AWS_CREDENTIAL_", "AWS_SECURITY_TOKEN")
 
 
@@ -67,18 +67,30 @@ class AwsSettings:
 
     def endpoint_url(self, region: str) -> str:
         """Return the configured S3 endpoint, else that of AWS if a profile was chosen, else an empty string."""
-        variables = self._environment
-        url = variables.get("AWS_ENDPOINT_URL_S3") or variables.get("AWS_ENDPOINT_URL")
-        if url and not self._has_files and "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS" not in variables:
+        url = self._url_variable()
+        if not self._has_files and "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS" not in self._environment:
             return url
-        if not url and not self._has_files:
-            return ""
         with self._using_botocore():
             if url and not self._session.get_config_variable("ignore_configured_endpoint_urls"):
                 return url
-            found: str = self._client(None, region).meta.endpoint_url
-            is_configured = url or {"endpoint_url", "services"} & self._session.get_scoped_config().keys()
-        return found if self.profile or is_configured else ""
+            if not self.profile and not self.has_custom_endpoint(region):
+                return ""
+            return str(self._client(None, region).meta.endpoint_url)
+
+    def has_custom_endpoint(self, region: str) -> bool:
+        """Return whether the user has named a URL, so that botocore does not choose one of AWS for each bucket."""
+        if not self._has_files and "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS" not in self._environment:
+            return bool(self._url_variable())
+        with self._using_botocore():
+            if self._session.get_config_variable("ignore_configured_endpoint_urls"):
+                return False
+            profile = self._session.get_scoped_config()
+            if self._url_variable() or "endpoint_url" in profile:
+                return True
+            return "services" in profile and (
+                self._client(None, region).meta.endpoint_url
+                != self._client(None, region, configured_urls=False).meta.endpoint_url
+            )
 
     def bucket_url(self, endpoint_url: str | None, region: str, bucket: str) -> str:
         """Return the URL to which botocore would send requests for a bucket. None stands for AWS's own endpoints."""
@@ -113,6 +125,9 @@ class AwsSettings:
         names = self._environment.keys()
         is_set = self._environment.get("AWS_ACCESS_KEY_ID") or self._environment.get("AWS_SECRET_ACCESS_KEY")
         return bool(is_set) and not self._explicit_profile and "AWS_SECURITY_TOKEN" not in names
+
+    def _url_variable(self) -> str:
+        return self._environment.get("AWS_ENDPOINT_URL_S3") or self._environment.get("AWS_ENDPOINT_URL") or ""
 
     def _path(self, variable: str, name: str) -> str:
         return str(Path(self._environment.get(variable) or self._directory / name).expanduser())

@@ -161,6 +161,7 @@ class Copier:
             lambda text: output.notice(f"{shown(str(source))}: {text}"),
             self.content_type,
             self.copies_tags,
+            self.moves,
         )
 
     def _download(self, source: Remote, found: StoredObject, path: str) -> None:

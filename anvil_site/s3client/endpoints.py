@@ -21,9 +21,6 @@ from dataplane.crypto.request_signing import Credential
 DEFAULT_REGION: Final = "us-east-1"
 _ALIAS: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{1,62}")
 _AWS_HOST: Final = re.compile(r".+\.(amazonaws\.com(\.cn)?|api\.aws)")
-_STANDARD_AWS_URL: Final = re.compile(
-    r"https://s3(-fips)?(\.dualstack)?([.-][a-z]+(-[a-z]+)+-\d+)?\.amazonaws\.com(\.cn)?"
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,11 +38,6 @@ class Endpoint:
 
     def current_credential(self) -> Credential | None:
         return self.credential_source.current() if self.credential and self.credential_source else self.credential
-
-
-def is_standard_aws_url(url: str) -> bool:
-    """Return whether `url` is one of the regional S3 endpoints among which botocore chooses."""
-    return _STANDARD_AWS_URL.fullmatch(url) is not None
 
 
 def alias_file(environment: Mapping[str, str]) -> Path:

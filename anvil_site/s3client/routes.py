@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import http.client
 import os
+import re
 import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -12,11 +13,13 @@ from typing import Any, Final
 from urllib.parse import SplitResult, urlsplit
 
 from anvil_site.s3client.aws_settings import AwsSettings
-from anvil_site.s3client.endpoints import Endpoint, is_standard_aws_url
+from anvil_site.s3client.endpoints import Endpoint
 from anvil_site.s3client.failures import UsageMistaken
 
 BLOCK_BYTES: Final = 1 << 20
 SILENCE_SECONDS: Final = 60.0
+_REGIONAL_AWS_URL: Final = re.compile(r"https://s3([.-][a-z]{2}(-[a-z]+)+-\d+)?\.amazonaws\.com(\.cn)?")
+"""The endpoints that a redirect may replace with that of another region. A FIPS or VPC endpoint is never replaced."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +89,8 @@ class Router:
     def _resolve(self, bucket: str, region: str) -> Route:
         endpoint = self._endpoint
         url = f"{endpoint.url}/{bucket}" if bucket else endpoint.url
-        if bucket and is_standard_aws_url(endpoint.url) and (endpoint.settings or region != endpoint.region):
+        is_redirected_at_aws = region != endpoint.region and _REGIONAL_AWS_URL.fullmatch(endpoint.url)
+        if bucket and (is_redirected_at_aws or (endpoint.settings and not self.settings.has_custom_endpoint(region))):
             url = self.settings.bucket_url(None, region, bucket)
         elif bucket and self.settings.uses_virtual_hosts():
             url = self.settings.bucket_url(endpoint.url, region, bucket)

@@ -234,6 +234,14 @@ def test_links_are_copied_as_their_targets(anvil: Anvil, anvil_store: OtherStore
     assert (read_files("moved"), bucket.contents("in/")) == (expected, {})
 
 
+def test_a_move_within_a_bucket_keeps_the_kms_key(anvil: Anvil, anvil_store: OtherStore) -> None:
+    bucket = new_bucket(anvil_store)
+    anvil.set(**anvil_store.environment())
+    put = bucket.s3.put_object(Bucket=bucket.name, Key="a", Body=b"x", ServerSideEncryption="aws:kms")
+    anvil.succeeds("mv", f"{bucket}/a", f"{bucket}/b")
+    assert bucket.s3.head_object(Bucket=bucket.name, Key="b")["SSEKMSKeyId"] == put["SSEKMSKeyId"]
+
+
 def test_a_broken_link_is_reported_and_can_be_removed(anvil: Anvil, anvil_store: OtherStore) -> None:
     bucket = new_bucket(anvil_store)
     anvil.set(**anvil_store.environment())

@@ -23,6 +23,7 @@ _KEPT: Final = frozenset(
         "x-amz-website-redirect-location",
     )
 )
+_KMS_HEADERS: Final = ("x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id")
 _UNPACKING: Final = ("x-amz-meta-snowball-auto-extract", "x-amz-meta-minio-snowball-")
 """Prefixes of metadata that Anvil and MinIO take as a command when it comes with an upload."""
 _WITHOUT_TAGS: Final = "add --no-tags to copy it without them"
@@ -37,6 +38,7 @@ class Relay:
     content_type: str = ""
     """Replaces the type of the source."""
     copies_tags: bool = True
+    moves: bool = False
 
     def copy(self, place: Place, found: StoredObject, target: Place, description: Reply | None = None) -> Written:
         """Copy the object only if it still has the ETag of `found`. `description` is its reply to HEAD, if known."""
@@ -58,16 +60,18 @@ class Relay:
         is_one_request = is_server_side and found.size <= LARGEST_COPY_BYTES
         if description is None and (not is_one_request or self.content_type):
             description = self.source.head(place)[1]
+        headers = self._storage(place, target, description) if description is not None and self.moves else {}
         if is_one_request:
-            headers = {} if self.copies_tags else {"x-amz-tagging-directive": "REPLACE"}
+            if not self.copies_tags:
+                headers["x-amz-tagging-directive"] = "REPLACE"
             if description is not None and self.content_type:
                 headers |= {**self._attributes(description), "x-amz-metadata-directive": "REPLACE"}
             etag = store.copy(place, target, found.etag, headers)
             self.advance(found.size)
             return Written(found.size, etag)
         assert description is not None
-        headers, tags = self._attributes(description), self._tags(place, description)
-        if tags:
+        headers |= self._attributes(description)
+        if tags := self._tags(place, description):
             headers["x-amz-tagging"] = urlencode(tags, quote_via=quote)
         if found.size <= SMALL_BYTES:
             body = Downloader(self.source, self.uploader.workers).small(place, found)
@@ -104,6 +108,16 @@ class Relay:
                 file.write(read_span(self.source, place, found, Span(1, start, min(SMALL_BYTES, end - start))))
             file.flush()
             return self.uploader.file_part(upload, file.fileno(), span._replace(start=0), self.advance)
+
+    def _storage(self, place: Place, target: Place, description: Reply) -> dict[str, str]:
+        """Return the headers that keep the storage class and KMS key of an object that is moved within its bucket."""
+        has_kms_key = description.header(_KMS_HEADERS[0]).startswith("aws:kms")
+        names = ("x-amz-storage-class", *(_KMS_HEADERS if has_kms_key else ()))
+        if place.bucket == target.bucket and self.source.connection.endpoint == self.uploader.store.connection.endpoint:
+            return {name: value for name in names if (value := description.header(name))}
+        if has_kms_key:
+            self.notice("its KMS key is not kept: the default encryption of the target bucket applies")
+        return {}
 
     def _attributes(self, description: Reply) -> dict[str, str]:
         """Return the headers that give a copy the attributes of its source, without metadata that is a command."""

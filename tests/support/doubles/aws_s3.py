@@ -33,7 +33,9 @@ SECRET = "secret-of-every-key"
 DOMAIN = "s3.test"
 """Buckets are also reachable as BUCKET.s3.test, through the proxy."""
 _AUTHORIZATION = re.compile(r"Credential=([^/]+)/\d+/([^/]+)/\w+/aws4_request, SignedHeaders=(\S+), Signature=(\w+)")
-_STORED_HEADERS = ("content-type", "cache-control", "expires", "x-amz-meta-", "x-amz-website-")
+_STORAGE_HEADERS = ("x-amz-server-side-encryption", "x-amz-storage-class")
+"""A copy takes these from the request, never from its source."""
+_STORED_HEADERS = ("content-type", "cache-control", "expires", "x-amz-meta-", "x-amz-website-", *_STORAGE_HEADERS)
 
 
 class Response(NamedTuple):
@@ -163,8 +165,10 @@ class AwsS3:
             return error(404, "NoSuchKey")
         if request.headers.get("x-amz-copy-source-if-match", source.etag) != source.etag:
             return error(412, "PreconditionFailed")
-        replaces = request.headers.get("x-amz-metadata-directive") == "REPLACE"
-        objects[request.key] = made = Object(source.body, _stored(request) if replaces else source.headers)
+        headers = _stored(request)
+        if request.headers.get("x-amz-metadata-directive") != "REPLACE":
+            headers |= {name: value for name, value in source.headers.items() if not name.startswith(_STORAGE_HEADERS)}
+        objects[request.key] = made = Object(source.body, headers)
         return _document("CopyObjectResult", f"<ETag>{made.etag}</ETag>")
 
     def _get(self, request: Request, found: Object) -> Response:

@@ -22,6 +22,7 @@ from botocore.credentials import Credentials, InstanceMetadataProvider
 
 from anvil_site.s3client import connection
 from anvil_site.s3client.endpoints import Endpoint, endpoint_of_environment
+from anvil_site.s3client.failures import UsageMistaken
 from anvil_site.s3client.routes import Router
 from anvil_site.s3client.store import Place, Store
 from dataplane.crypto.request_signing import Credential
@@ -204,6 +205,7 @@ def test_an_explicit_endpoint_ignores_ambient_credentials_and_profiles(
         ("region = eu-west-1", "with.dots", "s3.eu-west-1.amazonaws.com/with.dots"),
         ("region = cn-north-1", "photos", "photos.s3.cn-north-1.amazonaws.com.cn"),
         ("region = us-west-2\nuse_fips_endpoint = true", "photos", "photos.s3-fips.us-west-2.amazonaws.com"),
+        ("endpoint_url = https://s3-fips.us-west-2.amazonaws.com", "photos", "s3-fips.us-west-2.amazonaws.com/photos"),
         ("region = eu-west-1\ns3 =\n  addressing_style = path", "photos", "s3.eu-west-1.amazonaws.com/photos"),
     ],
 )
@@ -212,6 +214,12 @@ def test_the_urls_of_aws(anvil: Anvil, lines: str, bucket: str, url: str) -> Non
     configure(anvil, f"[profile work]\n{lines}\n")
     route = Router(endpoint_of_environment(os.environ, "work")).route(bucket)
     assert route.host + route.base == url
+
+
+def test_nothing_goes_to_aws_unless_a_profile_is_chosen(anvil: Anvil) -> None:
+    configure(anvil, "[default]\nservices = own\n[services own]\nsts =\n  endpoint_url = http://sts.test\n")
+    with pytest.raises(UsageMistaken, match="no endpoint"):
+        endpoint_of_environment(os.environ)
 
 
 def test_an_alias_of_aws_follows_a_bucket_to_its_region(anvil: Anvil) -> None:

@@ -205,6 +205,19 @@ def test_the_content_type_is_also_set_by_a_copy_within_a_store(anvil: Anvil, aws
     assert aws.buckets["b"]["g"].headers == {"content-type": "text/new", "x-amz-meta-a": "1"}
 
 
+def test_a_move_keeps_the_kms_key_and_class_within_a_bucket_and_reports_a_lost_key(anvil: Anvil, aws: AwsS3) -> None:
+    storage = {
+        "x-amz-server-side-encryption": "aws:kms",
+        "x-amz-server-side-encryption-aws-kms-key-id": "payroll",
+        "x-amz-storage-class": "STANDARD_IA",
+    }
+    aws.buckets["b"]["f"] = Object(b"x", storage)
+    aws.fill("c", {})
+    anvil.succeeds("mv", "s3://b/f", "s3://b/g")
+    assert aws.buckets["b"]["g"].headers == storage
+    assert "KMS key is not kept" in anvil("mv", "s3://b/g", "s3://c/g").errors
+
+
 def test_patterns_also_apply_to_named_files(anvil: Anvil, aws: AwsS3) -> None:
     write_files(".", {"a.log": "a", "b.txt": "b"})
     anvil.succeeds("mv", "a.log", "b.txt", "s3://b/", "--exclude", "*.log")
