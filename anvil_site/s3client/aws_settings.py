@@ -54,8 +54,7 @@ class AwsSettings:
         return found or ""
 
     def max_attempts(self) -> int:
-        with self._using_botocore():
-            configured = self._session.get_config_variable("max_attempts")
+        configured = self._setting("max_attempts")
         if configured is not None and configured < 1:
             raise UsageMistaken(f"AWS_MAX_ATTEMPTS or max_attempts is {configured}: set it to 1 or more")
         return configured or DEFAULT_ATTEMPTS
@@ -67,30 +66,24 @@ class AwsSettings:
 
     def endpoint_url(self, region: str) -> str:
         """Return the configured S3 endpoint, else that of AWS if a profile was chosen, else an empty string."""
-        url = self._url_variable()
-        if not self._has_files and "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS" not in self._environment:
+        if (url := self._url_variable()) and not self._ignores_configured_urls():
             return url
+        if not self.profile and not self.has_custom_endpoint(region):
+            return ""
         with self._using_botocore():
-            if url and not self._session.get_config_variable("ignore_configured_endpoint_urls"):
-                return url
-            if not self.profile and not self.has_custom_endpoint(region):
-                return ""
             return str(self._client(None, region).meta.endpoint_url)
 
     def has_custom_endpoint(self, region: str) -> bool:
         """Return whether the user has named a URL, so that botocore does not choose one of AWS for each bucket."""
-        if not self._has_files and "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS" not in self._environment:
-            return bool(self._url_variable())
+        if self._ignores_configured_urls():
+            return False
+        if self._url_variable() or "endpoint_url" in self._profile_keys:
+            return True
+        if "services" not in self._profile_keys:
+            return False
         with self._using_botocore():
-            if self._session.get_config_variable("ignore_configured_endpoint_urls"):
-                return False
-            profile = self._session.get_scoped_config()
-            if self._url_variable() or "endpoint_url" in profile:
-                return True
-            return "services" in profile and (
-                self._client(None, region).meta.endpoint_url
-                != self._client(None, region, configured_urls=False).meta.endpoint_url
-            )
+            configured, default = (self._client(None, region, configured_urls=each) for each in (True, False))
+            return bool(configured.meta.endpoint_url != default.meta.endpoint_url)
 
     def bucket_url(self, endpoint_url: str | None, region: str, bucket: str) -> str:
         """Return the URL to which botocore would send requests for a bucket. None stands for AWS's own endpoints."""
@@ -136,11 +129,32 @@ class AwsSettings:
     def _has_files(self) -> bool:
         return bool(self.profile) or Path(self._config_file).is_file() or Path(self._credentials_file).is_file()
 
-    def _setting(self, name: str) -> Any:
+    @cached_property
+    def _profile_keys(self) -> frozenset[str]:
+        """The names of the profile's settings. Botocore's file parser loads much faster than its session."""
         if not self._has_files:
+            return frozenset()
+        from botocore import configloader  # noqa: PLC0415
+
+        with self._using_botocore():
+            files = []
+            if Path(self._config_file).is_file():
+                files.append(configloader.load_config(self._config_file)["profiles"])
+            if Path(self._credentials_file).is_file():
+                files.append(configloader.raw_config_parse(self._credentials_file))
+        name = self.profile or "default"
+        if self.profile and not any(name in profiles for profiles in files):
+            raise UsageMistaken(f"there is no profile {name!r} in {self._config_file} or {self._credentials_file}")
+        return frozenset(key for profiles in files for key in profiles.get(name, ()))
+
+    def _setting(self, name: str) -> Any:
+        if name not in self._profile_keys and f"AWS_{name.upper()}" not in self._environment:
             return None
         with self._using_botocore():
             return self._session.get_config_variable(name)
+
+    def _ignores_configured_urls(self) -> bool:
+        return bool(self._setting("ignore_configured_endpoint_urls"))
 
     @cached_property
     def _session(self) -> Any:
@@ -172,14 +186,11 @@ class AwsSettings:
     @contextmanager
     def _using_botocore(self) -> Iterator[None]:
         """Serialize access to the session, which is not thread-safe, and translate its errors."""
-        from botocore.exceptions import BotoCoreError, ProfileNotFound  # noqa: PLC0415
+        from botocore.exceptions import BotoCoreError  # noqa: PLC0415
 
         try:
             with self._lock:
                 yield
-        except ProfileNotFound as error:
-            files = f"{self._config_file} or {self._credentials_file}"
-            raise UsageMistaken(f"there is no profile {error.kwargs['profile']!r} in {files}") from error
         except (BotoCoreError, ValueError, OSError) as error:
             raise UsageMistaken(f"the AWS configuration cannot be used: {error}") from error
 

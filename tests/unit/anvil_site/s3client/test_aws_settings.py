@@ -64,10 +64,14 @@ def secure_aws(anvil: Anvil, tls: ssl.SSLContext) -> Iterator[AwsS3]:
         yield s3
 
 
-def test_a_plain_command_does_not_load_botocore(aws: AwsS3) -> None:
+@pytest.mark.parametrize(("config", "module"), [("", "botocore"), ("[default]\nregion = eu-1\n", "botocore.session")])
+def test_a_command_with_keys_in_the_environment_starts_fast(anvil: Anvil, aws: AwsS3, config: str, module: str) -> None:
+    if config:
+        configure(anvil, config)
     command = [sys.executable, "-X", "importtime", str(ROOT / "manage.py"), "ls", "s3://b"]
     imports = subprocess.run(command, capture_output=True, text=True, check=True).stderr
-    assert ("s3client.looking" in imports or "s3client.store" in imports, "botocore" in imports) == (True, False)
+    assert "s3client.store" in imports
+    assert module not in imports
 
 
 def test_a_bucket_in_another_region_is_found_once(anvil: Anvil, aws: AwsS3) -> None:
