@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
+from urllib.parse import unquote
 
 from anvil_site.s3client import checksums
 from anvil_site.s3client.comparison import Entry
@@ -31,6 +32,12 @@ def followed(session: Session, side: Side) -> Entry | None:
         return None
     found = described(entry.name, reply)
     return replace(entry, size=found.size, modified=found.modified, etag=found.etag)
+
+
+def link_target(session: Session, side: Side) -> str:
+    """Return the key to which a link in a bucket points, or an empty string for any other object."""
+    reply = _description(session, side)
+    return unquote(reply.header(LINK_HEADER).partition("?")[0]) if reply else ""
 
 
 def same_content(session: Session, source: Side, target: Side) -> bool:

@@ -17,7 +17,7 @@ from anvil_site.s3client.comparison import Entry
 from anvil_site.s3client.connection import Reply
 from anvil_site.s3client.failures import CommandFailed, Hopeless, NotThere, Refused, UsageMistaken
 from anvil_site.s3client.identity import refuse_overlap, refuse_same_object, version_of
-from anvil_site.s3client.names import key_of, shown
+from anvil_site.s3client.names import as_path, key_of, shown
 from anvil_site.s3client.places import Local, Location, Remote
 from anvil_site.s3client.removal import remove_object
 from anvil_site.s3client.session import Session
@@ -106,6 +106,11 @@ class Copier:
             if self.dry_run:
                 output.result(f"would {'move' if self.moves else 'copy'} {line}", **names, size=size, status="planned")
                 return
+            if isinstance(target, Remote) and not self.session.store(target).keeps_key(target.place):
+                raise CommandFailed(
+                    f"this store would keep it as {shown(as_path(target.place.key))}, which can be another object: "
+                    "rename it, or exclude it"
+                )
             if isinstance(source, Local):
                 assert isinstance(target, Remote)
                 self._from_file(source.path, entry, target)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from anvil_site.s3client.connection import Reply
 from anvil_site.s3client.failures import CommandFailed, Hopeless, NotThere, Refused, UsageMistaken
-from anvil_site.s3client.names import shown
+from anvil_site.s3client.names import as_path, shown
 from anvil_site.s3client.places import Remote
 from anvil_site.s3client.session import Session
 from anvil_site.s3client.store import LINK_HEADER
@@ -18,30 +18,38 @@ def version_of(description: Reply) -> tuple[str, ...]:
 
 def refuse_same_object(session: Session, source: Remote, target: Remote, *, moves: bool) -> None:
     """Raise `CommandFailed` if both are one object. A move needs proof that they are not."""
-    if source.place != target.place:
+    if source.place.bucket != target.place.bucket or as_path(source.place.key) != as_path(target.place.key):
         return
-    if _have_same_url(session, source, target):
+    if source.place == target.place and _have_same_url(session, source, target):
         raise CommandFailed("this is both source and target")
     if moves and _look_identical(session, source, target, if_unreadable=True):
         raise CommandFailed(
             f"{shown(str(target))} cannot be told apart from the source, so both names may lead to one object: "
-            "if they are different stores, use `anvil cp` and then `anvil rm`"
+            "if they do not, use `anvil cp` and then `anvil rm`"
         )
 
 
 def refuse_overlap(session: Session, source: Remote, target: Remote, *, deletes: bool) -> None:
     """Raise `UsageMistaken` if one folder contains the other, because a copy could then replace a source."""
     one, other = source.folder().place, target.folder().place
-    if one.bucket != other.bucket or not (one.key.startswith(other.key) or other.key.startswith(one.key)):
+    if one.bucket != other.bucket:
         return
     names = f"{shown(str(source))} and {shown(str(target))}"
-    if _have_same_url(session, source, target):
+    if _are_nested(one.key, other.key) and _have_same_url(session, source, target):
         raise UsageMistaken(f"{names} overlap")
-    if one.key == other.key:  # a mirror: every object goes to its own name
+    if one.key == other.key or not _are_nested(as_path(one.key), as_path(other.key)):
+        return  # in a mirror, every object goes to its own name
+    sample = next((found.key for found in session.store(source).objects(one) if found.size), None)
+    if sample is None:
         return
-    sample = next((found for found in session.store(source).objects(one) if found.size), None)
-    if sample and _look_identical(session, source.at(sample.key), target.at(sample.key), if_unreadable=deletes):
-        raise UsageMistaken(f"{names} may overlap: {shown(sample.key)} cannot be told apart under the two aliases")
+    twin = target.at(as_path(one.key) + sample.removeprefix(one.key))
+    if _look_identical(session, source.at(sample), twin, if_unreadable=deletes):
+        first = shown(str(source.at(sample)))
+        raise UsageMistaken(f"{names} may overlap: {first} cannot be told apart from {shown(str(twin))}")
+
+
+def _are_nested(one: str, other: str) -> bool:
+    return one.startswith(other) or other.startswith(one)
 
 
 def _have_same_url(session: Session, one: Remote, other: Remote) -> bool:

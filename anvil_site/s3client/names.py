@@ -6,6 +6,7 @@ stays where it is; nothing is renamed in silence, so that no two objects become 
 
 from __future__ import annotations
 
+import posixpath
 import unicodedata
 from typing import Final
 
@@ -47,6 +48,15 @@ def key_of(name: str) -> str:
     if size > MOST_KEY_BYTES:
         raise CommandFailed(f"{shown(name)} would be a key of {size} bytes; at most {MOST_KEY_BYTES} are allowed")
     return name
+
+
+def as_path(key: str) -> str:
+    """Return the key under which a store that treats keys as paths would keep the object."""
+    if "\\" not in key and "//" not in f"/{key}" and "/." not in f"/{key}":
+        return key
+    slashed = key.replace("\\", "/")
+    path = posixpath.normpath(f"/{slashed}").lstrip("/")
+    return f"{path}/" if path and slashed.endswith("/") else path
 
 
 def other_spellings(key: str) -> list[str]:

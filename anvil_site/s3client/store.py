@@ -8,7 +8,7 @@ from __future__ import annotations
 import http.client
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from email.utils import parsedate_to_datetime
@@ -22,6 +22,7 @@ from anvil_site.s3client.checksums import content_md5
 from anvil_site.s3client.connection import Body, Connection, Reply
 from anvil_site.s3client.endpoints import DEFAULT_REGION
 from anvil_site.s3client.failures import CommandFailed, NotThere, Refused
+from anvil_site.s3client.names import as_path
 from anvil_site.s3client.part_plan import Span
 
 DELETED_AT_ONCE: Final = 1000
@@ -29,6 +30,8 @@ LINK_HEADER: Final = "x-amz-meta-anvil-link"
 """Anvil answers GET and HEAD of a link with the link's target and this header."""
 _NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 """Characters that keys may have and documents may not, written in any way."""
+_UNPRINTABLE: Final = re.compile("[\x00-\x1f\ufffe\uffff]")
+_DOT_STEP: Final = re.compile(r"(?<![^/])\.\.?(?![^/])")
 
 
 class Place(NamedTuple):
@@ -77,6 +80,7 @@ class Store:
     def __init__(self, connection: Connection) -> None:
         self._ask = connection.ask
         self.connection = connection
+        self._keeps_keys: dict[tuple[str, tuple[bool, ...]], bool] = {}
 
     def buckets(self) -> list[tuple[str, float]]:
         """Names, and when they were made."""
@@ -121,7 +125,32 @@ class Store:
             query["continuation-token"] = token
 
     def objects(self, place: Place) -> Iterator[StoredObject]:
-        return (entry for entry in self.entries(place) if isinstance(entry, StoredObject))
+        for entry in self.entries(place):
+            if isinstance(entry, StoredObject):
+                if not entry.key.startswith(place.key):
+                    raise CommandFailed(
+                        f"the store lists {entry.key!r} for the prefix {place.key!r}: write it that way"
+                    )
+                yield entry
+
+    def keeps_key(self, place: Place) -> bool:
+        """Return whether an object written to this key would have exactly this key.
+
+        SeaweedFS treats keys as paths, and MinIO and Garage drop a leading slash. The reply to a multipart upload that
+        is aborted at once shows that without writing an object.
+        """
+        if as_path(place.key) == place.key:
+            return True
+        # SeaweedFS echoes `.` and `..` although it resolves them, so a double slash is tested in their place.
+        probe = _UNPRINTABLE.sub("_", _DOT_STEP.sub("/_", place.key))
+        question = (place.bucket, _irregularities(probe))
+        if question not in self._keeps_keys:
+            target = Place(place.bucket, probe)
+            started = document_of(self._ask("POST", f"/{target}", {"uploads": ""}))
+            with suppress(Refused):
+                self.abort_upload(Upload(target, started.findtext("UploadId") or ""))
+            self._keeps_keys[question] = _irregularities(started.findtext("Key") or probe) == question[1]
+        return self._keeps_keys[question]
 
     def listed(self, place: Place) -> StoredObject | None:
         """Return an object as listings show it. Unlike `find`, this needs no read permission and follows no link."""
@@ -259,6 +288,10 @@ def described(key: str, reply: Reply) -> StoredObject:
     size = reply.header("content-range").rpartition("/")[2] or reply.header("content-length") or "0"
     seconds = parsedate_to_datetime(modified).timestamp() if modified else 0.0
     return StoredObject(key, int(size), seconds, reply.header("etag").strip('"'))
+
+
+def _irregularities(key: str) -> tuple[bool, ...]:
+    return "\\" in key, "//" in key, key.startswith("/")
 
 
 def _copy_source(place: Place, etag: str) -> dict[str, str]:

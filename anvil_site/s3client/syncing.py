@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from anvil_site.s3client.comparison import Entry, Pair, is_newer, is_same_second, pairs
-from anvil_site.s3client.contents import followed, same_content
+from anvil_site.s3client.contents import followed, link_target, same_content
 from anvil_site.s3client.copier import Copier, Task, below
 from anvil_site.s3client.failures import CommandFailed
 from anvil_site.s3client.names import parents, shown
@@ -44,9 +44,9 @@ class Sync:
         """Delete only after the copies have succeeded. Only a file that replaces a folder, or the reverse, waits."""
         with Spool() as sources, Spool() as targets, Spool() as surplus, Spool() as blocked:
             sources.extend(self._session.entries(self._source, self._chosen, self._gap_in_source))
-            if self._delete and sources.is_empty:
+            if self._delete and not any(map(self._shows_that_source_exists, sources)):
                 names = shown(str(self._source)), shown(str(self._target))
-                raise CommandFailed(f"{names[0]} has nothing: --delete would empty {names[1]}")
+                raise CommandFailed(f"{names[0]} has nothing to copy: --delete would empty {names[1]}")
             if isinstance(self._target, Remote) or Path(self._target.path).exists():
                 targets.extend(self._session.entries(self._target, self._chosen, self._gap_in_target))
             if self._delete:
@@ -58,6 +58,10 @@ class Sync:
                 self._session.run(partial(self._remove, batch) for batch in batches(surplus, _CONFIRMED_AT_ONCE))
                 self._remove_folders(sources, surplus, blocked)
             self._session.run(map(self._copy, blocked))
+
+    def _shows_that_source_exists(self, entry: Entry) -> bool:
+        """A folder with only excluded files, such as `.DS_Store`, may be a drive that is not mounted."""
+        return not self._chosen.selects_by_default or self._chosen(entry.name)
 
     def _pairs(self, sources: Spool, targets: Spool) -> Iterator[Pair]:
         return (pair for pair in pairs(sources, targets) if self._chosen(pair.name))
@@ -80,8 +84,8 @@ class Sync:
                     blocked.extend((source,))
                 else:
                     yield self._copy(source)
-            elif self._needs_a_closer_look(source, target):
-                yield partial(self._copy_if_different, source, target)
+            elif self._needs_a_closer_look(source, target) or (target.may_be_link and not surplus.is_empty):
+                yield partial(self._copy_if_different, source, target, deletes=not surplus.is_empty)
             elif is_newer(source, target):
                 yield self._copy(source)
 
@@ -110,16 +114,27 @@ class Sync:
         has_whole_seconds = isinstance(self._target, Local) and target.modified.is_integer()
         return not has_whole_seconds and abs(source.modified - target.modified) > 0.0005
 
-    def _copy_if_different(self, source: Entry, target: Entry) -> None:
+    def _copy_if_different(self, source: Entry, target: Entry, *, deletes: bool) -> None:
         with self._copier.reporting(below(self._source, source.name)):
-            linked = followed(self._session, (self._source, source)), followed(self._session, (self._target, target))
-            if any(linked) or self._compares_content(source, target):
-                sides = (self._source, linked[0] or source), (self._target, linked[1] or target)
-                if same_content(self._session, *sides):
-                    return
-            elif not is_newer(source, target):
-                return
-            self._copy(source)()
+            if not self._is_current(source, target) or (deletes and target.may_be_link and self._will_break(target)):
+                self._copy(source)()
+
+    def _is_current(self, source: Entry, target: Entry) -> bool:
+        linked = followed(self._session, (self._source, source)), followed(self._session, (self._target, target))
+        if not any(linked) and not self._compares_content(source, target):
+            return not is_newer(source, target)
+        return same_content(self._session, (self._source, linked[0] or source), (self._target, linked[1] or target))
+
+    def _will_break(self, link: Entry) -> bool:
+        """Return whether this is a link in the target to something that `--delete` may remove."""
+        if isinstance(self._target, Local):
+            path, root = Path(self._target.path, link.name), Path(self._target.path).resolve()
+            end = path.resolve()
+            if (path.parent / path.readlink()).is_symlink():  # any link of a chain may be removed
+                return True
+            return end.is_relative_to(root) and self._is_absent(str(end.relative_to(root)))
+        key, prefix = link_target(self._session, (self._target, link)), self._target.folder().place.key
+        return bool(key) and key.startswith(prefix) and self._is_absent(key.removeprefix(prefix))
 
     def _remove(self, entries: Sequence[Entry]) -> None:
         absent, dry_run = [], self._copier.dry_run

@@ -142,6 +142,25 @@ def test_removing_a_folder_marker_keeps_what_is_in_the_folder(anvil: Anvil, buck
     assert (read_files("here"), Path("here/empty").is_dir()) == ({"e/old": "o"}, True)
 
 
+def test_keys_that_a_store_may_treat_as_paths_are_never_merged(
+    anvil: Anvil, bucket: Bucket, aws_mock: OtherStore
+) -> None:
+    source = new_bucket(aws_mock)
+    contents = {key: f"text of {key}" for key in ("a/b", "a\\b", "a//b", "/a/b", "a/./b", "a/c/../b")}
+    source.fill(contents)
+    anvil.alias("source", aws_mock)
+    result = anvil("mv", "-r", f"source:{source.name}", str(bucket))
+    left, moved = source.contents(), bucket.contents()
+    assert (left | moved, left.keys() & moved.keys(), result.status) == (contents, set(), bool(left))
+
+
+def test_a_move_to_another_spelling_of_the_same_path_loses_nothing(anvil: Anvil, bucket: Bucket) -> None:
+    bucket.fill({"a/b": "text"})
+    for arguments in ((f"{bucket}/a//b", f"{bucket}/a/b"), ("-r", f"{bucket}//a", f"{bucket}/a")):
+        assert anvil("mv", *arguments).status > 0
+        assert bucket.contents() == {"a/b": "text"}
+
+
 def test_an_object_that_changes_before_its_deletion_stays(
     anvil: Anvil, bucket: Bucket, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -232,6 +251,16 @@ def test_links_are_copied_as_their_targets(anvil: Anvil, anvil_store: OtherStore
         assert anvil.succeeds("sync", "--delete", *line) == anvil.succeeds("diff", *line) == ""
     anvil.succeeds("mv", "-r", f"{bucket}/in", "moved", "--jobs", "1")
     assert (read_files("moved"), bucket.contents("in/")) == (expected, {})
+
+
+def test_a_link_becomes_an_object_before_its_target_is_deleted(anvil: Anvil, anvil_store: OtherStore) -> None:
+    bucket = new_bucket(anvil_store)
+    anvil.set(**anvil_store.environment())
+    write_files("here", {"latest": "text"})
+    bucket.fill({"in/june": "text"})
+    bucket.s3.put_object(Bucket=bucket.name, Key="in/latest", Metadata={"anvil-link": "in/june"})
+    anvil.succeeds("sync", "--delete", "here", f"{bucket}/in")
+    assert bucket.contents() == {"in/latest": "text"}
 
 
 def test_a_move_within_a_bucket_keeps_the_kms_key(anvil: Anvil, anvil_store: OtherStore) -> None:

@@ -39,12 +39,12 @@ NODE_VARIABLES = {
 COMPOSE_FILES = ("deploy/compose/small.yaml", "deploy/compose/cluster.yml")
 CREDENTIALS = {
     "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_REGION", "AWS_ENDPOINT_URL",
-    "AWS_PROFILE",
+    "AWS_PROFILE", "AWS_CA_BUNDLE", "AWS_MAX_ATTEMPTS", "AWS_RETRY_MODE",
     "ANVIL_ADMIN_URL", "ANVIL_ADMIN_USER", "ANVIL_ADMIN_PASSWORD",
 }  # fmt: skip
 OF_OTHER_PROGRAMS = re.compile(
     r"RCLONE_CONFIG_\w+|ANVIL_(SITE|UPSTREAMS|HTTP_PORT|CADDY_ADMIN)|INTEROP_CREDENTIALS|PYTHONUNBUFFERED|POWER_LOSS_ROUNDS"
-    r"|ANVIL_FAILPOINTS|MINIO_\w+|RESTIC_\w+|POSTGRES_\w+|OTEL_\w+"
+    r"|ANVIL_FAILPOINTS|CLIENT_TREES|MINIO_\w+|RESTIC_\w+|POSTGRES_\w+|OTEL_\w+"
 )
 PROTOCOL_CODES = {code.name for code in (*grpc.StatusCode, *ErrorCodes, *Permission)} | set(STORAGE_CLASSES)
 PROSE = ("README.md", "SECURITY.md", "CONTRIBUTING.md", "docs/start", "docs/concepts", "docs/operate", "docs/develop")

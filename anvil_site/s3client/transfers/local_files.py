@@ -7,17 +7,21 @@ import os
 import stat
 import tempfile
 import threading
+import weakref
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from enum import Enum, auto
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from anvil_site.s3client.comparison import Entry
 from anvil_site.s3client.failures import CommandFailed
 from anvil_site.s3client.names import file_steps, folded, shown
 from anvil_site.s3client.patterns import Chosen
+
+if TYPE_CHECKING:
+    from sqlite3 import Connection
 
 UNFINISHED: Final = ".anvil-part-"
 """Begins the names of files that are not whole yet."""
@@ -125,7 +129,6 @@ class Destination:
         self._checked_folder = lru_cache(maxsize=10_000)(self._made)
         self._makes = makes
         self._folds = folds if makes else False
-        self._taken: dict[str, str] = {}
         self._lock = threading.Lock()
 
     def path(self, name: str) -> str:
@@ -142,8 +145,22 @@ class Destination:
         with self._lock:
             if self._folds is None:
                 self._folds = _folds_names(self._root)
-            if self._folds and (other := self._taken.setdefault(folded(name), name)) != name:
+            if not self._folds:
+                return
+            self._taken.execute("INSERT OR IGNORE INTO names VALUES (?, ?)", (folded(name), name))
+            [other] = self._taken.execute("SELECT name FROM names WHERE folded = ?", (folded(name),)).fetchone()
+            if other != name:
                 raise CommandFailed(f"this disk takes its name for that of {shown(other)}: copy it alone, with another")
+
+    @cached_property
+    def _taken(self) -> Connection:
+        """The names that were handed out, in a temporary database so that memory does not grow with them."""
+        import sqlite3  # noqa: PLC0415 - only disks that ignore case need it
+
+        database = sqlite3.connect("", check_same_thread=False)
+        weakref.finalize(self, database.close)
+        database.execute("CREATE TABLE names (folded PRIMARY KEY, name) WITHOUT ROWID")
+        return database
 
     def _made(self, folders: tuple[str, ...]) -> Path:
         folder = self._root.joinpath(*folders)

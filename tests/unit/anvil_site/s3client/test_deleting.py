@@ -144,6 +144,23 @@ def test_a_listing_that_breaks_off_is_an_error(anvil: Anvil, aws: AwsS3, page: b
     assert (anvil("sync", "--delete", "s3://b", "here").status, read_files("here")) == (1, contents)
 
 
+def test_a_source_with_only_excluded_files_counts_as_empty(anvil: Anvil, aws: AwsS3) -> None:
+    write_files("drive", {".DS_Store": "x"})
+    aws.fill("b", {"photo": "p"})
+    result = anvil("sync", "--delete", "drive", "s3://b", "--exclude", ".DS_Store")
+    assert (result.status, "would empty" in result.errors, aws.contents("b")) == (1, True, {"photo": "p"})
+
+
+def test_a_symbolic_link_becomes_a_file_before_its_target_is_deleted(anvil: Anvil, aws: AwsS3) -> None:
+    contents = {"latest": "june", "chained": "june", "may": "may", "stays": "may"}
+    aws.fill("b", contents)
+    write_files("here", {"june": "june", "may": "may"})
+    for name, target in (("latest", "june"), ("middle", "june"), ("chained", "middle"), ("stays", "may")):
+        Path("here", name).symlink_to(target)
+    anvil.succeeds("sync", "--delete", "s3://b", "here")
+    assert (read_files("here"), Path("here/stays").is_symlink()) == (contents, True)
+
+
 def test_files_and_folders_replace_each_other(anvil: Anvil, aws: AwsS3) -> None:
     write_files("here", {"item/deep/part": "p", "box": "b", "old/x": "x", "marked/y": "y"})
     Path("here/hollow/inner").mkdir(parents=True)
