@@ -70,6 +70,7 @@ class AccessRules:
         return bool(self._policy.allows)
 
     def _sync(self, statements: list[Statement]) -> bool:
+        statements = self._without_widening(statements)
         context, policy = self._context, replace(self._policy, statements=statements)
 
         def apply() -> list[str]:
@@ -92,6 +93,23 @@ class AccessRules:
             for detail in policy.left_out:
                 context.report.add(Outcome.LEFT_OUT, context.setting_name("policy"), detail)
         return is_imported
+
+    def _without_widening(self, statements: list[Statement]) -> list[Statement]:
+        """If the target has objects of its own, apply only the changes that restrict access."""
+        context = self._context
+        if not self._settings.would_write("policy", self._policy.text(statements)):
+            return statements
+        present = translate_policy(self._settings.read(context.target, "policy"))
+        narrowed = [each for each in statements if each.get("Effect") != "Allow" or each in present.allows]
+        narrowed += [each for each in present.denies if each not in statements]
+        try:
+            if narrowed != statements:
+                self._settings.require_only_imports("policy", "the wider access")
+        except ConflictError as error:
+            if not self._is_policy_pending:
+                context.report.add_error(context.setting_name("policy"), error)
+            return narrowed
+        return statements
 
     def _withdraw_allows(self) -> None:
         """Remove what an earlier import allowed, since the source now has a Deny that the target cannot apply."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from functools import partial
 from typing import Final
 
@@ -71,21 +71,22 @@ def _is_missing(store: Store, bucket: str) -> bool:
 
 
 def _import(context: Context) -> None:
-    settings, encryption, left_out = Settings(context), Encryption(context), omissions.Omissions(context)
-    access = AccessRules(context, settings)
     source_has_lock = _has_object_lock(context.source, context.path)
-    created = _ensure_bucket(context, with_object_lock=source_has_lock)
+    wants_lock = source_has_lock and "object-lock" not in context.options.skip
+    created = _ensure_bucket(context, with_object_lock=wants_lock)
+    settings, encryption, left_out = Settings(context, created), Encryption(context), omissions.Omissions(context)
+    access = AccessRules(context, settings)
     _require_anvil(context)
     settings.copy("encryption", encryption.wanted_default)
     try:
         access.before_objects()
         left_out.read_owner()
-        source_has_versions = _copy_versioning(context, settings, with_object_lock=source_has_lock)
+        source_has_versions = _copy_versioning(context, settings)
     except CommandFailed as error:
         error.args = (f"no objects were copied: {error}",)
         raise
-    if source_has_lock:
-        settings.copy("object-lock")
+    if wants_lock:
+        _copy_object_lock(context, settings)
     encryption.read_target_default()
     facts = BucketFacts(
         source_has_versions,
@@ -156,30 +157,42 @@ def _require_anvil(context: Context) -> None:
         raise Hopeless("the target runs an earlier release of Anvil than this command: upgrade all of its nodes")
 
 
-def _copy_versioning(context: Context, settings: Settings, *, with_object_lock: bool) -> bool:
+def _copy_versioning(context: Context, settings: Settings) -> bool:
     """Return whether the source bucket has or had versioning."""
     wanted = settings.read(context.source, "versioning")
     if wanted is not None:
         with context.report.attempt(context.setting_name("versioning")):
             settings.sync("versioning", wanted)
-    if with_object_lock and not _has_object_lock(context.target, context.path):
-        settings.write("object-lock", None)
     return wanted is not None
 
 
+def _copy_object_lock(context: Context, settings: Settings) -> None:
+    with context.report.attempt(context.setting_name("object-lock")):
+        if not _has_object_lock(context.target, context.path):
+            settings.require_only_imports("object-lock", "it cannot be turned off, and")
+            settings.write("object-lock", None)
+        settings.copy("object-lock")
+
+
 def _sync_objects(context: Context, keys: KeySync) -> None:
-    journal = context.journal
+    journal, options = context.journal, context.options
+    is_replaced = journal.check_source_replaced(context.place.key)
     context.report.output.expect(journal.source_bytes())
     context.report.output.expect_no_more()
     for with_empty_version in (False, True):  # Links are empty, and come after the objects that they point to.
         listed = journal.source_keys(with_empty_version=with_empty_version)
         context.workers.run(partial(keys.sync, key) for key in listed)
-    context.workers.run(partial(keys.sync_deletions, key) for key in journal.keys_with_deletions(context.place.key))
+    obstacle = "" if options.delete else "use --delete"
+    if is_replaced:
+        obstacle = "the source lost all that was imported, as a wiped one would; if that is intended, use --delete-all"
+    deleted = journal.keys_with_deletions(context.place.key)
+    context.workers.run(partial(keys.sync_deletions, key, "" if options.delete_all else obstacle) for key in deleted)
+    journal.settle_source_replaced(context.place.key)
 
 
 def _report_target_only(context: Context, bucket_created: datetime) -> None:
     for version in context.journal.target_only():
-        if version.modified + timedelta(seconds=1) < bucket_created:
+        if version.predates(bucket_created):
             detail = "it is older than the target bucket, so it was imported, but this journal has no record; it stays"
             context.report.add(Outcome.GONE, version, detail)
         else:

@@ -15,6 +15,7 @@ from anvil_site.s3client.transfers.workers import Workers
 class Options:
     journal_folder: Path
     delete: bool = False
+    delete_all: bool = False
     replace_older: bool = False
     restore_missing: bool = False
     skip: frozenset[str] = frozenset()

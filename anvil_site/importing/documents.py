@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
 from typing import Final
 from xml.etree.ElementTree import Element, SubElement, tostring
 
@@ -86,12 +86,13 @@ def equivalent(first: str | None, second: str | None) -> bool:
     if first is None or second is None:
         return first is second
     if first.startswith("<") and second.startswith("<"):
-        return _canonical(parse(first)) == _canonical(parse(second))
+        return canonical(parse(first)) == canonical(parse(second))
     return bool(json.loads(first) == json.loads(second))
 
 
-def _canonical(root: Element) -> object:
+def canonical(root: Element) -> Hashable:
+    """Return a value that is equal for equivalent elements."""
     if not len(root):
         return root.text or ""
-    children = [(child.tag, _canonical(child)) for child in root]
-    return sorted((child for child in children if child[1]), key=lambda child: child[0])
+    children = [(child.tag, canonical(child)) for child in root]
+    return tuple(sorted((child for child in children if child[1]), key=lambda child: child[0]))

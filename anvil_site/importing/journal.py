@@ -34,6 +34,7 @@ _SCHEMA: Final = f"""
     PRAGMA synchronous = NORMAL;
     PRAGMA user_version = {_FORMAT};
     CREATE TABLE IF NOT EXISTS bucket (identity TEXT);
+    CREATE TABLE IF NOT EXISTS replaced_source (prefix TEXT PRIMARY KEY);
     CREATE TABLE IF NOT EXISTS settings (name TEXT PRIMARY KEY, source TEXT, target TEXT, refused TEXT);
     CREATE TABLE IF NOT EXISTS copies (
         key TEXT, source_id TEXT, source_etag TEXT, source_modified INT, target_id TEXT, target_etag TEXT,
@@ -118,8 +119,8 @@ class Journal:
     def bind(self, identity: str, *, is_new: bool) -> None:
         """Forget everything unless it is about this target bucket, and not an earlier one with the same name."""
         if is_new or self._run("SELECT identity FROM bucket") != [(identity,)]:
-            for statement in ("DELETE FROM copies", "DELETE FROM settings", "DELETE FROM bucket"):
-                self._run(statement)
+            for table in ("copies", "settings", "replaced_source", "bucket"):
+                self._run(f"DELETE FROM {table}")  # noqa: S608 - the names are constants
             self._run("INSERT INTO bucket VALUES (?)", identity)
 
     def setting(self, name: str) -> SettingRecord:
@@ -207,6 +208,27 @@ class Journal:
     def current_target(self, key: str) -> Version | None:
         rows = self._run("SELECT * FROM target WHERE key = ? AND is_latest ORDER BY modified DESC LIMIT 1", key)
         return self._version(rows[0]) if rows else None
+
+    def check_source_replaced(self, prefix: str) -> bool:
+        """Return whether this or an earlier run found no imported version below its prefix left at the source.
+
+        That is how a wiped or recreated source looks. Its creation date would not show it: AWS changes that date.
+        The finding is stored, because the next run would see what this run copies.
+        """
+        query = """
+            SELECT max(EXISTS (
+                SELECT 1 FROM source s WHERE s.key = c.key AND s.id = c.source_id AND s.modified = c.source_modified
+            )) FROM copies c WHERE key >= ?1 AND key < ?1 || char(1114111)
+        """
+        if self._run(query, prefix) == [(0,)]:
+            self._run("REPLACE INTO replaced_source VALUES (?)", prefix)
+        found = self._run("SELECT prefix FROM replaced_source")
+        return any(each.startswith(prefix) or prefix.startswith(each) for (each,) in found)
+
+    def settle_source_replaced(self, prefix: str) -> None:
+        """Forget such findings below `prefix` once no deletion is outstanding there."""
+        if next(self.keys_with_deletions(prefix), None) is None:
+            self._run("DELETE FROM replaced_source WHERE prefix >= ?1 AND prefix < ?1 || char(1114111)", prefix)
 
     def keys_with_deletions(self, prefix: str) -> Iterator[str]:
         """Yield the keys below `prefix` that had a version which the source no longer lists."""

@@ -62,21 +62,23 @@ class KeySync:
         if not self._is_import(current) and not self._is_older(current, latest):
             self.context.report.add(Outcome.KEPT, current, "it was written at the target and stays current")
 
-    def sync_deletions(self, key: str) -> None:
-        """Go oldest first and stop deleting at a failure, so that no older version becomes current."""
-        journal, report, may_delete = self.context.journal, self.context.report, self.context.options.delete
+    def sync_deletions(self, key: str, obstacle: str) -> None:
+        """Delete the copies of deleted versions, or only report them with `obstacle` if that is not empty.
+
+        Go oldest first and stop deleting at a failure, so that no older version becomes current.
+        """
+        journal, report = self.context.journal, self.context.report
         for record in journal.deletions(key):
             copy = journal.target(key, record.target_id)
             if copy is None or not record.matches_target(copy):
                 journal.forget(record)
-            elif may_delete:
-                may_delete = False
+            elif obstacle:
+                report.add(Outcome.GONE, copy, f"the copy is still at the target; {obstacle}")
+            else:
+                obstacle = "an older version could not be deleted"
                 with report.attempt(copy):
                     self._delete(record, copy)
-                    may_delete = True
-            else:
-                hint = "an older version could not be deleted" if self.context.options.delete else "use --delete"
-                report.add(Outcome.GONE, copy, f"the copy is still at the target; {hint}")
+                    obstacle = ""
 
     def _on_top(self, latest: SourceVersion) -> SourceVersion:
         """Make the latest version the newest. AWS dates a multipart object by the start of its upload."""

@@ -42,6 +42,10 @@ class Version:
     def observed(self) -> Observed:
         return Observed(self.modified.replace(microsecond=0), self.etag)
 
+    def predates(self, bucket_created: datetime) -> bool:
+        """Return whether it is older than its bucket, which shows that it was imported."""
+        return self.modified + timedelta(seconds=1) < bucket_created
+
     @property
     def query(self) -> dict[str, str]:
         return {"versionId": self.version_id} if self.needs_id or self.version_id != NULL else {}

@@ -13,7 +13,8 @@ Statement = dict[str, Any]
 
 _READ_ACTIONS: Final = ("s3:get", "s3:list")
 _WRITE_ACTIONS: Final = ("s3:put", "s3:delete", "s3:abort", "s3:replicate")
-_IDENTITY_KEYS: Final = ("aws:principal", "aws:userid", "aws:username", "aws:sourceaccount", "aws:sourcearn")
+_EVERYONE: Final = ("*", {"AWS": "*"}, {"AWS": ["*"]})
+_IDENTITY_KEY: Final = re.compile(r"aws:(principal|userid|username|source(account|arn|identity))", re.IGNORECASE)
 
 
 @dataclass(slots=True)
@@ -66,9 +67,17 @@ def translate_policy(text: str | None) -> Policy:
     except (ValueError, TypeError) as error:
         raise CommandFailed(f"the policy is not a valid document: {error}") from error
     policy = Policy(head)
+    has_exemptions = any(each.get("Effect") != "Allow" and _depends_on_identity(each) for each in statements)
     for statement in statements:
-        if statement.get("Effect") == "Allow" and _names_identities(statement):
-            policy.left_out.append(f"{statement_name(statement)} allows identities of the source; grant access anew")
+        name = statement_name(statement)
+        if statement.get("Effect") != "Allow":
+            policy.statements.append(statement)
+        elif statement.get("Principal") not in _EVERYONE or _depends_on_identity(statement):
+            policy.left_out.append(f"{name} allows identities of the source; grant access anew")
+        elif has_exemptions:
+            policy.left_out.append(
+                f"{name} is limited by a Deny that names identities of the source; grant access anew"
+            )
         else:
             policy.statements.append(statement)
     return policy
@@ -78,10 +87,9 @@ def statement_name(statement: Statement) -> str:
     return f"the statement {json.dumps(statement.get('Sid') or statement, ensure_ascii=False)}"
 
 
-def _names_identities(statement: Statement) -> bool:
-    conditions = json.dumps(statement.get("Condition", {})).lower()
-    is_everyone = statement.get("Principal") in ("*", {"AWS": "*"}, {"AWS": ["*"]})
-    return not is_everyone or any(f'"{key}' in conditions for key in _IDENTITY_KEYS)
+def _depends_on_identity(statement: Statement) -> bool:
+    """Return whether it has a NotPrincipal, or a condition key or policy variable that identifies the caller."""
+    return "NotPrincipal" in statement or _IDENTITY_KEY.search(json.dumps(statement)) is not None
 
 
 def _only(statement: Statement, prefixes: tuple[str, ...]) -> bool:

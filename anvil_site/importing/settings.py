@@ -4,28 +4,34 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from datetime import datetime
 from typing import Final, TypeVar
+from xml.etree.ElementTree import Element
 
 from anvil_site.importing.context import Context
-from anvil_site.importing.documents import element, equivalent, read_text, read_xml, write, xml_text
+from anvil_site.importing.documents import canonical, element, equivalent, parse, read_text, read_xml, write, xml_text
 from anvil_site.importing.encryption import default_text
 from anvil_site.importing.journal import SettingRecord
 from anvil_site.importing.lifecycle import lifecycle_text, rule_name, translate_rules
+from anvil_site.importing.listing import list_versions
 from anvil_site.importing.report import ConflictError, Outcome
 from anvil_site.s3client.failures import Refused
-from anvil_site.s3client.store import Store
+from anvil_site.s3client.store import Place, Store
 
 Part = TypeVar("Part")
 
 PLAIN_SETTINGS: Final = ("ownershipControls", "cors", "tagging", "website")
 """They need no translation."""
+_NEEDS_OWN_BUCKET: Final = ("object-lock", "ownershipControls")
+"""Like Allow statements and lifecycle rules, these must not reach objects that do not come from the source."""
 _PROPAGATION_SECONDS: Final = 1.0
 """The time until all processes of the target apply a changed setting."""
 
 
 class Settings:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, bucket_created: datetime) -> None:
         self._context = context
+        self._bucket_created = bucket_created
         self._effective_at = 0.0
 
     def read(self, store: Store, name: str) -> str | None:
@@ -56,7 +62,28 @@ class Settings:
         context = self._context
         if name not in context.options.skip:
             with context.report.attempt(context.setting_name(name)):
-                self.sync(name, read() if read else self.read(context.source, name))
+                wanted = read() if read else self.read(context.source, name)
+                if name in _NEEDS_OWN_BUCKET and wanted is not None and self.would_write(name, wanted):
+                    self.require_only_imports(name, "it")
+                self.sync(name, wanted)
+
+    def would_write(self, name: str, wanted: str | None) -> bool:
+        """Return whether `sync` would change the target."""
+        present, record = self.read(self._context.target, name), self._context.journal.setting(name)
+        is_new = not equivalent(wanted, present) and not equivalent(wanted, record.source)
+        return is_new and equivalent(present, record.target)
+
+    def require_only_imports(self, name: str, change: str) -> None:
+        """Raise `ConflictError` if the target bucket, also outside the prefix, has an object that no import wrote."""
+        context = self._context
+        for version in list_versions(context.target, Place(context.place.bucket)):
+            record = context.journal.record_of_target(version)
+            is_import = record.matches_target(version) if record else version.predates(self._bucket_created)
+            if not is_import and not version.is_marker:
+                raise ConflictError(
+                    f"{change} would also apply to objects that no import wrote, such as {version.place}; "
+                    f"set it at the target yourself, or use --skip {name}"
+                )
 
     def sync(self, name: str, wanted: str | None, apply: Callable[[], Sequence[str]] | None = None) -> bool:
         """Make the target's setting `wanted`. Return False if only the target changed it, whose setting then stays.
@@ -119,6 +146,7 @@ class Settings:
             return
         with context.report.attempt(label):
             translated = translate_rules(read_xml(context.source, context.path, "lifecycle"))
+            translated.rules = self._without_new_rules(translated.rules)
             wanted = lifecycle_text(translated.rules)
 
             def apply() -> list[str]:
@@ -131,3 +159,19 @@ class Settings:
             if self.sync("lifecycle", wanted, apply):
                 for detail in translated.left_out:
                     context.report.add(Outcome.LEFT_OUT, label, detail)
+
+    def _without_new_rules(self, rules: list[Element]) -> list[Element]:
+        """Withhold new rules if they would delete the target's own objects. Removed rules are removed anyway."""
+        context = self._context
+        if not self.would_write("lifecycle", lifecycle_text(rules)):
+            return rules
+        text = self.read(context.target, "lifecycle")
+        present = {canonical(rule) for rule in (() if text is None else parse(text))}
+        known = [rule for rule in rules if canonical(rule) in present]
+        try:
+            if len(known) < len(rules):
+                self.require_only_imports("lifecycle", "a new rule")
+        except ConflictError as error:
+            context.report.add_error(context.setting_name("lifecycle"), error)
+            return known
+        return rules

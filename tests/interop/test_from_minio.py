@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -240,3 +241,33 @@ def test_existing_target_buckets(importer: Importer, old: Any, new: Any, s3_node
     backwards = replace(importer, source=importer.target, target=importer.source).run(f"old:{used}")
     assert (backwards.status, content(old, used, "k")) == (1, b"private")
     assert "the target is not Anvil" in backwards.messages
+
+
+def test_settings_do_not_reach_the_targets_own_objects(importer: Importer, old: Any, new: Any, s3_node: S3Node) -> None:
+    bucket = make_bucket(old, ObjectLockEnabledForBucket=True)
+    old.put_object(Bucket=bucket, Key="in/k", Body=b"x")
+    old.put_bucket_policy(Bucket=bucket, Policy=public_policy(bucket))
+    old.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=COMPLIANCE)
+    rule = {"ID": "all", "Status": "Enabled", "Filter": {"Prefix": ""}, "Expiration": {"Days": 1}}
+    old.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": [rule]})
+    new.create_bucket(Bucket=bucket)
+    new.put_object(Bucket=bucket, Key="own", Body=b"private")
+    run = importer.run(f"old:{bucket}/in/")
+    assert (run.status, run.counts[bucket]) == (1, {"copied": 1, "conflict": 3}), run.messages
+    assert s3_node.nobody.raw("GET", f"/{bucket}/own").status == 403
+    for read in (new.get_bucket_lifecycle_configuration, new.get_object_lock_configuration):
+        assert refusal(read, Bucket=bucket)[0] == 404
+
+
+def test_a_wiped_source_does_not_empty_the_target(importer: Importer, old: Any, new: Any) -> None:
+    bucket = make_bucket(old, ObjectLockEnabledForBucket=True)
+    version_id = old.put_object(Bucket=bucket, Key="precious", Body=b"x")["VersionId"]
+    run = partial(importer.run, f"old:{bucket}", "--skip", "object-lock")
+    assert run().status == 0
+    assert refusal(new.get_object_lock_configuration, Bucket=bucket)[0] == 404
+    old.delete_object(Bucket=bucket, Key="precious", VersionId=version_id)
+    old.put_object(Bucket=bucket, Key="fresh", Body=b"x")
+    for outcome in ("copied", "there"):
+        assert run("--delete").counts[bucket] == {outcome: 1, "gone": 1}
+    assert content(new, bucket, "precious") == b"x"
+    assert (run("--delete-all").status, history(new, bucket)) == (0, history(old, bucket))

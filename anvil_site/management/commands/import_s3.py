@@ -37,6 +37,7 @@ class Command(AnvilCommand):
         )
         add("--to", metavar="ALIAS:", default="s3://", help="default: the endpoint of the environment")
         add("--delete", action="store_true", help="delete unchanged copies of versions that the source has deleted")
+        add("--delete-all", action="store_true", help="as --delete, even if the source has lost all that was imported")
         add("--replace-older", action="store_true", help="let newer objects replace ones that no import wrote")
         add("--restore-missing", action="store_true", help="copy again what was imported and deleted at the target")
         add(
@@ -61,6 +62,7 @@ class Command(AnvilCommand):
         options = Options(
             given["journal"] or state / "anvil" / "imports",
             given["delete"],
+            given["delete_all"],
             given["replace_older"],
             given["restore_missing"],
             frozenset(given["skip"] or ()),

@@ -64,10 +64,25 @@ def test_a_transition_to_a_tier_is_left_out() -> None:
         {"Principal": {"AWS": ["*", "arn:aws:iam::partner:root"]}},
         {"NotPrincipal": {"AWS": "arn:aws:iam::partner:root"}},
         {"Principal": "*", "Condition": {"StringEquals": {"aws:PrincipalAccount": "partner"}}},
+        {"Principal": "*", "Resource": "arn:aws:s3:::b/home/${aws:username}/*"},
     ],
 )
 def test_identities_of_the_source_are_denied_but_never_allowed(who: dict[str, Any]) -> None:
     allow, deny = ({"Effect": effect, "Action": "s3:*", "Resource": "*", **who} for effect in ("Allow", "Deny"))
+    policy = translate_policy(json.dumps({"Statement": [allow, deny]}))
+    assert (policy.statements, len(policy.left_out)) == ([deny], 1)
+
+
+@pytest.mark.parametrize(
+    "exemption",
+    [
+        {"NotPrincipal": {"AWS": "arn:aws:iam::acme:user/alice"}},
+        {"Principal": "*", "Condition": {"StringNotEquals": {"aws:username": "alice"}}},
+    ],
+)
+def test_an_allow_that_relies_on_an_exemption_is_left_out(exemption: dict[str, Any]) -> None:
+    allow = {"Effect": "Allow", "Principal": "*", "Action": "s3:*", "Resource": "*"}
+    deny = {"Effect": "Deny", "Action": "s3:*", "Resource": "*", **exemption}
     policy = translate_policy(json.dumps({"Statement": [allow, deny]}))
     assert (policy.statements, len(policy.left_out)) == ([deny], 1)
 
