@@ -14,11 +14,12 @@ from anvil_site.node.remote_store import local_name, text_of
 from anvil_site.node.remote_uploads import put_object
 from dataplane.contracts import LockMode, Retention
 from dataplane.jobs.replication_attempt import Attempt
-from dataplane.jobs.replication_remote import UNVERSIONED, IsReplicated, ListedVersion, RemoteVersion, Written
+from dataplane.jobs.replication_remote import UNVERSIONED, ListedVersion, RemoteVersion, Written
 from dataplane.lifecycle.replica_state import Attributes
 from dataplane.lifecycle.replication import REPLICA_OF
 from dataplane.metadata.tasks.kinds import ReplicationStatus
 from dataplane.metadata.versions.version_ids import created_of
+from s3gateway.operations.links import LINK
 
 _LISTED_AT_ONCE: Final = 200
 """A page of this many versions with the longest keys fits the limit for a response."""
@@ -46,7 +47,11 @@ class S3Bucket:
             return None
         is_anvils = created_of(version_id) is not None
         is_original = is_anvils and headers.get("x-amz-replication-status") != ReplicationStatus.REPLICA
-        return RemoteVersion(version_id, _seen(headers), is_original)
+        # A link shows the ETag of its target, and with SSE-KMS the ETag is not the MD5.
+        is_sealed = headers.get("x-amz-server-side-encryption", "AES256") != "AES256"
+        has_own_etag = is_anvils and not is_sealed and f"x-amz-meta-{LINK}" not in headers
+        etag = headers.get("etag", "").strip('"') if has_own_etag else ""
+        return RemoteVersion(version_id, _seen(headers), is_original, etag)
 
     async def versions(self, key: str) -> AsyncIterator[ListedVersion]:
         query = {"versions": "", "prefix": key, "encoding-type": "url", "max-keys": str(_LISTED_AT_ONCE)}
@@ -88,10 +93,10 @@ class S3Bucket:
             raise
         return False
 
-    async def put(self, attempt: Attempt, storage_class: str, is_replicated: IsReplicated) -> Written:
+    async def put(self, attempt: Attempt, storage_class: str) -> Written:
         try:
             if attempt.source is not None:
-                return await put_object(self._requests, attempt, attempt.source, storage_class, is_replicated)
+                return await put_object(self._requests, attempt, attempt.source, storage_class)
             headers = {REPLICA_OF: attempt.replica_id}
             answer = await self._requests.send("DeleteObject", "DELETE", attempt.key, headers=headers)
         except RefusedError as refusal:

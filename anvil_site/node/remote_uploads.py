@@ -16,18 +16,14 @@ from xml.sax.saxutils import escape
 from anvil_site.node.remote_requests import VERSION_ID, BucketRequests, RefusedError
 from anvil_site.node.remote_store import Answer
 from dataplane.contracts import Checksum, ChecksumAlgorithm, ObjectVersion
-from dataplane.errors import BrokenLink
 from dataplane.jobs.replication_attempt import Attempt, NotReplicatedError
-from dataplane.jobs.replication_remote import UNVERSIONED, IsReplicated, Written
+from dataplane.jobs.replication_remote import UNVERSIONED, Written
 from dataplane.lifecycle.replication import REPLICA_CHECKSUM, REPLICA_OF
 from dataplane.objects.checksums import can_be, of_parts
-from s3gateway.http.headers import EXTRACT_METADATA
-from s3gateway.operations.links import LINK, is_link, target_name
+from s3gateway.delegation.inert_metadata import inert_metadata
 
 LARGE_BYTES: Final = 1 << 20
 """From this size on, it is worth a request to ask whether another Anvil has the version already."""
-INERT: Final = "anvil-inert-"
-"""The prefix for a metadata name that the remote would act on."""
 _MD5: Final = re.compile("[0-9a-f]{32}")
 _HEADERS: Final = {
     "content_type": "content-type",
@@ -40,15 +36,12 @@ _HEADERS: Final = {
 }
 
 
-async def put_object(
-    requests: BucketRequests, attempt: Attempt, source: ObjectVersion, storage_class: str, is_replicated: IsReplicated
-) -> Written:
+async def put_object(requests: BucketRequests, attempt: Attempt, source: ObjectVersion, storage_class: str) -> Written:
     key, replica_id = attempt.key, attempt.replica_id
     if source.size >= LARGE_BYTES and (await _head(requests, key, replica_id)).get(VERSION_ID) == replica_id:
         return Written(None)
-    commands = await _commands(attempt, source, is_replicated)
-    omitted = [f"The metadata {name!r} was stored as {INERT + name!r}, so that it has no effect." for name in commands]
-    headers = _headers(source, storage_class, commands)
+    metadata, omitted = await inert_metadata(attempt.bucket, source, attempt.is_replicated, remote=True)
+    headers = _headers(source, storage_class, metadata)
     if not source.parts:
         headers |= {REPLICA_OF: replica_id, **_proof(source.etag, _sent(source.checksum))}
         body = attempt.delegate.read(source, 0, source.size)
@@ -58,20 +51,6 @@ async def put_object(
     if not has_checksum:
         omitted.append("The replica lacks the original's additional checksum, which the remote does not keep.")
     return Written(await _completed_version(requests, attempt, answer), tuple(omitted))
-
-
-async def _commands(attempt: Attempt, source: ObjectVersion, is_replicated: IsReplicated) -> list[str]:
-    """Return the metadata names on which the remote would act with the rights of the remote's credential.
-
-    A link stays a link only if its target is replicated too. Any other key at the remote is not the writer's to expose.
-    """
-    commands = [EXTRACT_METADATA] if EXTRACT_METADATA in source.user_metadata else []
-    if is_link(source):
-        with suppress(BrokenLink):
-            if await is_replicated(*target_name(attempt.bucket.name, attempt.key, source.user_metadata)):
-                return commands
-        commands.append(LINK)
-    return commands
 
 
 async def _put_parts(
@@ -182,10 +161,9 @@ def _sent(checksum: Checksum | None) -> Checksum | None:
     return None if checksum is None or checksum.algorithm is ChecksumAlgorithm.CRC64NVME else checksum
 
 
-def _headers(source: ObjectVersion, storage_class: str, commands: list[str]) -> dict[str, str]:
+def _headers(source: ObjectVersion, storage_class: str, metadata: Mapping[str, str]) -> dict[str, str]:
     headers = {_HEADERS[name]: value for name, value in asdict(source.headers).items() if value}
-    for name, value in source.user_metadata.items():
-        headers[f"x-amz-meta-{INERT if name in commands else ''}{name}"] = value
+    headers |= {f"x-amz-meta-{name}": value for name, value in metadata.items()}
     if source.tags:
         headers["x-amz-tagging"] = urlencode(source.tags, quote_via=quote)
     if (storage_class := storage_class or source.storage_class) != "STANDARD":

@@ -30,6 +30,7 @@ class Work(enum.StrEnum):
     """The values are the names in the manual."""
 
     LOG_DELIVERY = "delivery of access logs"
+    REPLICA_WRITES = "writing replicas in the region"
     LIFECYCLE = "lifecycle rules"
     ABANDONED_UPLOADS = "removal of abandoned uploads"
     NOTIFICATIONS = "event notifications"
@@ -72,6 +73,12 @@ EXEMPTIONS: Final = (
         "Otherwise anyone who can fill the quota could switch logging off. Log objects still count towards the quota.",
     ),
     Exemption(Work.LOG_DELIVERY, (Rule.ACCESS_LOG,), "Each delivery would cause the next one."),
+    Exemption(
+        Work.REPLICA_WRITES,
+        (Rule.DENY,),
+        "As on AWS, a Deny of `s3:PutObject` or `s3:DeleteObject` for everybody makes a bucket of replicas read-only. "
+        "To stop replicas, it must name `s3:ReplicateObject` or `s3:ReplicateDelete`, or single out the rule's author.",
+    ),
     Exemption(
         Work.LIFECYCLE,
         (*_PRINCIPAL, Rule.ACCESS_LOG),

@@ -11,7 +11,7 @@ from dataplane.lifecycle.replica_state import Replica, ReplicaState, read_state,
 from dataplane.lifecycle.replication import ReplicationRule
 from dataplane.metadata.redundancy.replication_rows import KeyRows, VersionRow
 from dataplane.metadata.versions.version_ids import replica_id
-from dataplane.objects.delegation import Delegate
+from dataplane.objects.delegation import Delegate, IsReplicated
 
 REASON_CHARACTERS: Final = 400
 
@@ -71,6 +71,7 @@ class Attempt:
     """The opened version, with the ACL that is in force. None for a delete marker."""
     delegate: Delegate
     record: Record
+    is_replicated: IsReplicated
 
     @property
     def replica_id(self) -> str:

@@ -74,7 +74,7 @@ class KeyReplication:
         stored = replication.mandate
         self._mandate = owner_mandate(bucket) if stored is None else read_mandate(stored)
         # Rules without a mandate date from releases that kept every remote replica private.
-        self._at_remotes = KeyAtRemotes(rows, lambda rule: partial(self._is_replicated, rule), stored is not None)
+        self._at_remotes = KeyAtRemotes(rows, sends_acls=stored is not None)
         self._unavailable: set[str] = set()
         self._postponed: Postponed | None = None
         self._failure: str | None = None
@@ -155,7 +155,9 @@ class KeyReplication:
             except (NoSuchKey, NoSuchVersion):
                 return  # It was deleted meanwhile.
         await destination.replicate(
-            Attempt(self._bucket, self._key, row, source, delegate, record), rule, create=create
+            Attempt(self._bucket, self._key, row, source, delegate, record, partial(self._is_replicated, rule)),
+            rule,
+            create=create,
         )
         if record.state.undeleted and row.is_current and rule.markers and await destination.is_deleted(self._key):
             raise NotRetriedError(
@@ -173,7 +175,7 @@ class KeyReplication:
                 f"The bucket {rule.bucket!r} that the rule was put for has been deleted. To replicate to a new bucket "
                 "of that name, put the replication configuration again."
             )
-        return LocalDestination(self._ports.objects, target)
+        return LocalDestination(self._ports.objects, target, self._rows.in_bucket(target.id))
 
     async def _is_replicated(self, rule: ReplicationRule, key: str, version_id: str | None) -> bool:
         try:

@@ -7,12 +7,14 @@ from dataplane.errors import MarkerNotAllowed, NotFound
 from dataplane.jobs.replication_attempt import Attempt, DestinationDownError, NotRetriedError
 from dataplane.lifecycle.replica_state import Attributes, Replica, attributes_of
 from dataplane.lifecycle.replication import ReplicationRule
+from dataplane.metadata.redundancy.replication_rows import KeyRows
 from dataplane.metadata.tasks.kinds import ReplicationStatus
 from dataplane.objects.reader import ObjectReader
 
 
 class LocalDestination:
-    def __init__(self, objects: ObjectReader, target: BucketRecord) -> None:
+    def __init__(self, objects: ObjectReader, target: BucketRecord, rows: KeyRows) -> None:
+        self._rows = rows
         self._objects = objects
         self._target = target
 
@@ -53,26 +55,32 @@ class LocalDestination:
         if attempt.source is None:
             await attempt.delegate.put_replica_marker(self._target, attempt.key, attempt.replica_id)
             return []
-        return await attempt.delegate.put_replica(
+        omitted = await attempt.delegate.put_replica(
             attempt.bucket,
             attempt.source,
             self._target,
             version_id=attempt.replica_id,
+            is_replicated=attempt.is_replicated,
             storage_class=rule.storage_class,
         )
+        await self._rows.set_origin(attempt.replica_id, attempt.bucket.id)
+        return omitted
 
     async def _update(self, attempt: Attempt, present: ObjectVersion) -> list[str]:
-        """An import keeps version ids too, so `present` may be an original, which must not be changed."""
+        """An import chooses version ids, so `present` may be an original or another bucket's replica. Those stay."""
         source = attempt.source
         if source is None:
             raise self._taken()
-        if present.replication == ReplicationStatus.REPLICA:
+        origin = await self._rows.origin(present.version_id)
+        owners = (source.owner or attempt.bucket.tenant_name, self._target.tenant_name, "")
+        etags = (source.etag, source.parts[0].etag) if len(source.parts) == 1 else (source.etag,)  # as a copy gets it
+        is_alike = present.size == source.size and present.etag in etags and present.owner in owners
+        is_ours = is_alike if origin is None else origin == attempt.bucket.id
+        if is_ours and present.replication == ReplicationStatus.REPLICA:
             return await attempt.delegate.update_replica(source, self._target, present.version_id)
-        if (present.etag, attributes_of(present, present.acl)) != (source.etag, attributes_of(source, source.acl)):
+        if not is_alike or attributes_of(present, present.acl) != attributes_of(source, source.acl):
             raise self._taken()
         return []
 
     def _taken(self) -> NotRetriedError:
-        return NotRetriedError(
-            f"The bucket {self._target.name!r} has a different version with the same id, which is not a replica."
-        )
+        return NotRetriedError(f"The bucket {self._target.name!r} has a different version with the same id.")

@@ -7,13 +7,14 @@ by arrival, so the state of each version records the id of its replica and the a
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple, Protocol
 
 from dataplane.access.acl import AclGrant, Group, Permission, read_acl
 from dataplane.contracts import ObjectVersion, Retention
+from dataplane.errors import DomainError
 from dataplane.jobs.replication_attempt import (
     Attempt,
     DestinationDownError,
@@ -32,7 +33,7 @@ from dataplane.lifecycle.replica_state import (
     write_state,
 )
 from dataplane.lifecycle.replication import ReplicationRule
-from dataplane.metadata.redundancy.replication_rows import KeyRows
+from dataplane.metadata.redundancy.replication_rows import KeyRows, VersionRow
 from dataplane.metadata.tasks.kinds import ReplicationStatus
 from dataplane.metadata.versions.version_ids import created_of
 
@@ -50,6 +51,8 @@ class RemoteVersion(NamedTuple):
     """Its retention, its legal hold and whether it has tags. None if the remote's credential may not read it."""
     is_original: bool = False
     """Whether another Anvil has this version id as a version that is not a replica."""
+    etag: str = ""
+    """The ETag of a version in another Anvil, if it can be compared with the original's."""
 
 
 class ListedVersion(NamedTuple):
@@ -66,10 +69,6 @@ class Written(NamedTuple):
     omitted: tuple[str, ...] = ()
 
 
-IsReplicated = Callable[[str, str | None], Awaitable[bool]]
-"""Says whether the object with this key and version id is replicated to the same destination."""
-
-
 class RemoteBucket(Protocol):
     """A bucket at a remote. Every method raises `NotReplicatedError`."""
 
@@ -81,7 +80,7 @@ class RemoteBucket(Protocol):
 
     async def is_deleted(self, key: str) -> bool: ...
 
-    async def put(self, attempt: Attempt, storage_class: str, is_replicated: IsReplicated) -> Written:
+    async def put(self, attempt: Attempt, storage_class: str) -> Written:
         """Write the object with its tags and locks, but private; or write the delete marker."""
         ...
 
@@ -103,7 +102,6 @@ class KeyAtRemotes:
     """What the attempts for the versions of one key share."""
 
     rows: KeyRows
-    is_replicated: Callable[[ReplicationRule], IsReplicated]
     sends_acls: bool
     listings: dict[str, dict[tuple[bool, str, int], list[ListedVersion]]] = field(default_factory=dict)
     ordered: set[str] = field(default_factory=set)
@@ -195,8 +193,14 @@ class RemoteDestination:
     async def _write(
         self, attempt: Attempt, rule: ReplicationRule, wanted: Attributes, earlier: Sequence[RemoteVersion]
     ) -> None:
-        await self._keep_order(attempt)
-        written = await self._there.put(attempt, rule.storage_class, self._shared.is_replicated(rule))
+        overtaken = await self._keep_order(attempt)
+        try:
+            written = await self._there.put(attempt, rule.storage_class)
+        except (DomainError, NotReplicatedError) as error:
+            if overtaken is not None and not isinstance(error, DestinationDownError):  # Nothing was written.
+                await self._shared.rows.note(overtaken, overtaken.status, overtaken.state)
+                self._shared.ordered.discard(self._name)
+            raise
         version_id = written.version_id or attempt.replica_id
         ids = tuple(dict.fromkeys((*(each.version_id for each in earlier), version_id)))
         # Some stores ignore the lock headers of a PUT, so a lock counts only once it was seen or set again.
@@ -218,20 +222,24 @@ class RemoteDestination:
                 raise NotReplicatedError(f"The replica is not in {self._name!r}, although the remote accepted it.")
             await self._update(attempt, wanted, [version])
 
-    async def _keep_order(self, attempt: Attempt) -> None:
-        """Before an old version is written, have the newest replica sent again, so that it stays the current one."""
+    async def _keep_order(self, attempt: Attempt) -> VersionRow | None:
+        """Before an old version is written, have the newest replica sent again, so that it stays the current one.
+
+        Return that version's row as it was before.
+        """
         if attempt.row.is_current or self._name in self._shared.ordered:
-            return
+            return None
         self._shared.ordered.add(self._name)
         newest = await self._shared.rows.newest_copied(self._name, attempt.row.row_id)
         if newest is None:
-            return
+            return None
         state = state_of(newest)
         replica = replace(state.replicas.get(self._name, Replica()), overtaken=True)
         status = ReplicationStatus.PENDING if newest.was_completed else newest.status
         marked = replace(state, replicas={**state.replicas, self._name: replica})
         await self._shared.rows.note(newest, status, write_state(marked))
         self._shared.rows_changed = True
+        return newest
 
     async def _update(self, attempt: Attempt, wanted: Attributes, versions: Sequence[RemoteVersion]) -> None:
         """Make every update that the remote accepts, so that a refused one does not hold back a legal hold."""
@@ -240,8 +248,9 @@ class RemoteDestination:
         sent = replica.sent or assumed_sent(wanted, versions[0].seen or Attributes())
         now = datetime.now(UTC)
         steps = [(each, step) for each in versions for step in updates(wanted, sent, each.seen, replica.unsettled, now)]
-        if any(version.is_original for version, _ in steps):
-            raise NotRetriedError(f"{self._name!r} has a different version with the same id, which is not a replica.")
+        differs = any(version.etag not in ("", attempt.row.etag) for version in versions)
+        if differs or any(version.is_original for version, _ in steps):
+            raise NotRetriedError(f"{self._name!r} has a different version with the same id.")
         if steps:
             begun = replica.unsettled | {step.attribute for _, step in steps}
             record.set(self._name, replace(replica, sent=sent, unsettled=begun))

@@ -120,7 +120,8 @@ def adds_existing(former: Replication | None, fresh: Replication) -> bool:
             (rule.destination, rule.destination_id, rule.filter) for rule in rules if rule.enabled and rule.existing
         }
 
-    return bool(asked(fresh) - asked(former))
+    known = asked(former)  # Its rules have no ids if they are of format 1.
+    return any((name, None, which) not in known for name, _, which in asked(fresh) - known)
 
 
 def write_replication(replication: Replication) -> str:

@@ -7,11 +7,14 @@ object lock, quota and the bucket's access log. Every method raises the `DomainE
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import Protocol
 
 from dataplane.access.mandates import Mandate
 from dataplane.contracts import BucketRecord, ObjectVersion
+
+IsReplicated = Callable[[str, str | None], Awaitable[bool]]
+"""Says whether the source's object with this key and version id is replicated to the same destination."""
 
 
 class Delegate(Protocol):
@@ -56,6 +59,7 @@ class Delegate(Protocol):
         bucket: BucketRecord,
         *,
         version_id: str,
+        is_replicated: IsReplicated,
         storage_class: str = "",
     ) -> list[str]:
         """Copy `source`, from `open_original`, to its key in `bucket`, where it gets the id `version_id`.

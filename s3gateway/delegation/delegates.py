@@ -9,10 +9,12 @@ from typing import Protocol
 from dataplane.access.mandates import Mandate, Mandator, acting_principal, owner_mandate, owner_principal
 from dataplane.contracts import BucketRecord, ObjectVersion, Principal
 from dataplane.errors import AccessDenied, CustomerKeyNeeded
+from dataplane.objects.delegation import IsReplicated
 from dataplane.objects.whole_body import WholeBody
 from s3gateway.admission.inflight import FlightLimits, Flights
 from s3gateway.delegation import replicas
 from s3gateway.delegation.calls import DelegatedCalls
+from s3gateway.delegation.inert_metadata import inert_metadata
 from s3gateway.operations.call import Call
 from s3gateway.operations.new_object import new_object
 from s3gateway.operations.sealing import is_customers, unsealed
@@ -99,7 +101,7 @@ class GatewayDelegate:
 
     async def open_original(self, bucket: BucketRecord, key: str, version_id: str) -> ObjectVersion:
         async with self._calls.making("GetObject", bucket, key) as call:
-            return await _unlocked(call, await replicas.open_original(call, version_id))
+            return await _unlocked(call, await replicas.open_original(call, version_id, self._calls.mandate))
 
     async def require_original(self, bucket: BucketRecord, key: str) -> None:
         async with self._calls.checking("GetObject", bucket, key) as call:
@@ -121,13 +123,18 @@ class GatewayDelegate:
         bucket: BucketRecord,
         *,
         version_id: str,
+        is_replicated: IsReplicated,
         storage_class: str = "",
     ) -> list[str]:
         async with self._calls.making("PutObject", bucket, source.key, size=source.size) as call:
-            return await replicas.put_replica(call, source_bucket, source, version_id, storage_class)
+            await replicas.require_no_personal_deny(self._calls, call, "s3:PutObject", source.tags)
+            metadata, renamed = await inert_metadata(source_bucket, source, is_replicated, remote=False)
+            source = replace(source, user_metadata=metadata)
+            return [*renamed, *await replicas.put_replica(call, source_bucket, source, version_id, storage_class)]
 
     async def put_replica_marker(self, bucket: BucketRecord, key: str, version_id: str) -> None:
         async with self._calls.making("DeleteObject", bucket, key) as call:
+            await replicas.require_no_personal_deny(self._calls, call, "s3:DeleteObject", {})
             await replicas.put_marker(call, version_id)
 
     async def update_replica(self, source: ObjectVersion, bucket: BucketRecord, version_id: str) -> list[str]:

@@ -2,23 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
 
 from dataplane.access import actions
 from dataplane.access.acl import Ownership, private, read_acl, without_public, write_acl
+from dataplane.access.mandates import Mandate, Mandator
 from dataplane.contracts import BucketRecord, DeleteItem, LockMode, ObjectAttributes, ObjectVersion, Retention
 from dataplane.errors import DomainError, ObjectLockDisabled, Unavailable
 from dataplane.guards import Guards
 from dataplane.lifecycle.replica_state import strongest
-from s3gateway.authorization.condition_values import Known
+from s3gateway.authorization.condition_values import Known, Lock
 from s3gateway.authorization.policies import ownership_of
 from s3gateway.authorization.stages import Access
 from s3gateway.delegation.calls import DelegatedCalls
 from s3gateway.http.errors import S3Error
 from s3gateway.operations.call import Call
+from s3gateway.operations.links import LINK
 from s3gateway.operations.new_object import admit_object
 
 _READ: Final = "s3:GetObjectVersionForReplication"
@@ -30,7 +32,7 @@ _TAG: Final = "s3:ReplicateTags"
 Update = Callable[[Call, ObjectVersion, ObjectAttributes], Awaitable[None]]
 
 
-async def open_original(call: Call, version_id: str) -> ObjectVersion:
+async def open_original(call: Call, version_id: str, mandate: Mandate) -> ObjectVersion:
     """Return the version with its content and with the ACL that is in force, so that no dormant grant is copied.
 
     Another tenant's object also needs an ACL that lets the caller read it.
@@ -38,6 +40,10 @@ async def open_original(call: Call, version_id: str) -> ObjectVersion:
     version = await call.objects.open(call.bucket, call.key, version_id)
     known = Known(version_id or "null", existing_tags=version.tags)
     access = await _require(call, actions.OBJECT_READ, _READ, known)
+    if mandate.mandator is not Mandator.BUCKET_OWNER:  # Otherwise a rule would be a way around the Deny.
+        _require_no_deny(
+            call, actions.OBJECT_READ, "s3:GetObject" if version.is_current else "s3:GetObjectVersion", known
+        )
     if not await call.authorization.may_use(access, version):
         raise S3Error("AccessDenied", "The object belongs to another tenant, and its ACL does not allow reading it.")
     if await ownership_of(call.directory, call.bucket) is Ownership.ENFORCED:
@@ -58,9 +64,45 @@ async def put_replica(
     await _require(call, actions.OBJECT_WRITE, _WRITE, Known(request_tags=source.tags))
     attributes, omitted = await _attributes(call, source, source.owner or source_bucket.tenant_name)
     attributes = replace(attributes, storage_class=storage_class or source.storage_class)
-    attributes = await admit_object(call, {}, attributes, size=source.size, source=source)
+    _require_lockable(call, _retention(attributes), hold=bool(attributes.legal_hold))
+    # `inert_metadata` has judged a link, so the author needs no right to read its target here.
+    unlinked = {name: value for name, value in source.user_metadata.items() if name != LINK}
+    attributes = await admit_object(
+        call, {}, replace(attributes, user_metadata=unlinked), size=source.size, source=source
+    )
+    attributes = replace(attributes, user_metadata=source.user_metadata)
     await call.objects.copy(source_bucket, source, call.bucket, call.key, attributes, Guards(replica_of=version_id))
     return omitted
+
+
+async def require_no_personal_deny(
+    calls: DelegatedCalls, call: Call, policy_action: str, tags: Mapping[str, str]
+) -> None:
+    """Raise if a Deny of the ordinary write singles out the rule's author.
+
+    A Deny that also meets an anonymous caller does not count. It makes a bucket read-only or demands a header.
+    """
+    access = _access(call, actions.OBJECT_WRITE, policy_action, Known(request_tags=tags))
+    if calls.mandate.mandator is Mandator.BUCKET_OWNER or not call.authorization.denies(access):
+        return
+    async with replace(calls, principal=None).checking("PutObject", call.bucket, call.key) as anybody:
+        is_general = anybody.authorization.denies(access)
+    if not is_general:
+        raise S3Error("AccessDenied", f"A policy denies {policy_action}.")
+
+
+def _require_no_deny(call: Call, action: str, policy_action: str, known: Known) -> None:
+    if call.authorization.denies(_access(call, action, policy_action, known)):
+        raise S3Error("AccessDenied", f"A policy denies {policy_action}.")
+
+
+def _require_lockable(call: Call, retention: Retention | None, *, hold: bool) -> None:
+    """Raise if a policy denies setting this lock."""
+    known = Known(lock=Lock(retention, hold or None))
+    if retention is not None:
+        _require_no_deny(call, actions.OBJECT_WRITE, "s3:PutObjectRetention", known)
+    if hold:
+        _require_no_deny(call, actions.OBJECT_WRITE, "s3:PutObjectLegalHold", known)
 
 
 async def put_marker(call: Call, version_id: str) -> None:
@@ -152,6 +194,7 @@ def _updates(replica: ObjectVersion, wanted: ObjectAttributes) -> list[tuple[str
 async def _update_legal_hold(call: Call, replica: ObjectVersion, wanted: ObjectAttributes) -> None:
     if not wanted.legal_hold:
         await _require_to_loosen(call, replica, actions.OBJECT_LEGAL_HOLD, "s3:PutObjectLegalHold")
+    _require_lockable(call, None, hold=bool(wanted.legal_hold))
     await call.objects.put_legal_hold(call.bucket, call.key, replica.version_id, on=bool(wanted.legal_hold))
 
 
@@ -160,6 +203,7 @@ async def _update_retention(call: Call, replica: ObjectVersion, wanted: ObjectAt
     if retention is not None:
         present = _retention(replica)
         stronger = strongest(retention, present)
+        _require_lockable(call, stronger, hold=False)
         # The engine needs the bypass to turn GOVERNANCE into COMPLIANCE. The date is never earlier than before.
         hardens = present is not None and present.mode is not stronger.mode
         await call.objects.put_retention(call.bucket, call.key, replica.version_id, stronger, bypass_governance=hardens)
@@ -199,5 +243,4 @@ async def _require_to_loosen(call: Call, replica: ObjectVersion, action: str, po
     """As on AWS, `s3:ReplicateObject` covers the change. Grants need `action`, and a Deny of `policy_action` counts."""
     known = Known(replica.version_id, existing_tags=replica.tags)
     await _require(call, action, _WRITE, known)
-    if call.authorization.denies(_access(call, action, policy_action, known)):
-        raise S3Error("AccessDenied", f"A policy denies {policy_action}.")
+    _require_no_deny(call, action, policy_action, known)

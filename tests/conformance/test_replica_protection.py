@@ -15,6 +15,7 @@ from tests.support.programs.other_stores import minio
 from tests.support.remotes import Remote
 from tests.support.requests.replication import is_public, replicate, status, wait_for, with_markers
 from tests.support.s3_node import S3Node, refusal
+from tests.support.waiting import wait_until
 
 __all__ = ["minio"]
 pytestmark = pytest.mark.slow
@@ -99,13 +100,18 @@ def test_later_changes_reach_the_replica_of_their_version(s3: Any, locked: str, 
 
 
 @pytest.mark.parametrize("place", ["region", "minio"], indirect=True)
-def test_a_locked_version_fails_without_object_lock_and_holds_back_nothing(s3: Any, locked: str, place: Place) -> None:
+def test_a_locked_version_fails_without_object_lock_and_holds_back_nothing(
+    s3_node: S3Node, s3: Any, locked: str, place: Place
+) -> None:
     plain, with_lock = place.bucket(lock=False), place.bucket()
     replicate(s3, locked, place.rule(plain), place.rule(with_lock))
     held = s3.put_object(Bucket=locked, Key="a", Body=b"held", ObjectLockLegalHoldStatus="ON")["VersionId"]
     s3.put_object(Bucket=locked, Key="a", Body=b"newer one")
     wait_for(s3, locked, "COMPLETED", "a")
     assert status(s3, locked, "a", VersionId=held) == "FAILED"
+    assert [each["Size"] for each in place.versions(plain, "a")] == [9]
+    log = s3_node.process.log
+    wait_until(lambda: log.read_text().count(f"bucket '{locked}' failed") >= 2, "a retry", pause_seconds=0.1)
     assert [each["Size"] for each in place.versions(plain, "a")] == [9]
 
     s3.put_object_legal_hold(Bucket=locked, Key="a", VersionId=held, LegalHold={"Status": "OFF"})

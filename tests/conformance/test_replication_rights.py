@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -125,3 +126,45 @@ def test_a_paused_remote_holds_back_only_its_own_replicas(
     remote.update(paused=False)
     wait_for(s3, versioned, "COMPLETED", "a")
     assert keys(s3, locked) == ["a"]
+
+
+def test_a_rule_is_no_way_around_a_deny_or_to_other_objects(
+    s3_node: S3Node, s3: Any, versioned: str, target: str, locked: str
+) -> None:
+    copies = f"copies-{target}"
+    s3.create_bucket(Bucket=copies, ObjectLockEnabledForBucket=True)
+    s3.put_object(Bucket=copies, Key="secret", Body=b"secret")
+    author = {"AWS": s3_node.main.client("sts").get_caller_identity()["Arn"]}
+    days = {"NumericGreaterThan": {"s3:object-lock-remaining-retention-days": "10"}}
+    hold_policy(
+        s3_node,
+        copies,
+        statement(copies, "s3:PutObject", "/read-only", Effect="Deny"),
+        statement(copies, "s3:PutObject", "/denied", Effect="Deny", Principal=author),
+        statement(copies, "s3:PutObjectRetention", Effect="Deny", Condition=days),
+        statement(copies, "s3:PutObjectLegalHold", Effect="Deny"),
+    )
+    hold_policy(s3_node, versioned, statement(versioned, "s3:GetObject", "/unread", Effect="Deny", Principal=author))
+    for source in (versioned, locked):
+        replicate(s3, source, rule(copies))
+    taken = s3.put_object(Bucket=locked, Key="taken", Body=b"x")["VersionId"]
+    for key in ("unread", "read-only", "denied"):
+        s3.put_object(Bucket=versioned, Key=key)
+    for key, target_key in (("spy", "secret"), ("link", "read-only")):
+        s3.put_object(Bucket=versioned, Key=key, Metadata={"anvil-link": target_key})
+    for key, length in (("short", 1), ("long", 99)):
+        until = datetime.now(UTC) + timedelta(days=length)
+        s3.put_object(Bucket=locked, Key=key, ObjectLockMode="GOVERNANCE", ObjectLockRetainUntilDate=until)
+    s3.put_object(Bucket=locked, Key="held", ObjectLockLegalHoldStatus="ON")
+    wait_for(s3, locked, "COMPLETED", "taken", "short")
+    replicate(s3, target, rule(copies, ExistingObjectReplication=ENABLED))
+    same_id = {"x-anvil-import-of": taken, "x-amz-acl": "public-read"}
+    assert s3_node.main.raw("PUT", f"/{target}/taken", headers=same_id, body=b"x").status == 200
+    wait_for(s3, target, "FAILED", "taken")
+    wait_for(s3, locked, "FAILED", "long", "held")
+    wait_for(s3, versioned, "FAILED", "denied")
+    wait_for(s3, copies, "REPLICA", "read-only", "spy", "link")
+    assert keys(s3, copies) == ["link", "read-only", "secret", "short", "spy", "taken"]
+    assert not is_public(s3, copies, "taken")
+    metadata = [s3.head_object(Bucket=copies, Key=key)["Metadata"] for key in ("spy", "link")]
+    assert metadata == [{"anvil-inert-anvil-link": "secret"}, {"anvil-link": "read-only"}]

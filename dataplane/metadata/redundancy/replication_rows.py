@@ -120,6 +120,21 @@ MARK_FOR_VERIFICATION = statement(
     """
 )
 
+# The state of a replica is the id of the bucket that it came from.
+ORIGIN = statement(
+    f"""
+    SELECT (replication_state ->> 'origin')::bigint FROM {OBJECT_VERSION}
+    WHERE id IN {_rows_named("%(version_id)s::text")}
+    """
+)
+
+SET_ORIGIN = statement(
+    f"""
+    UPDATE {OBJECT_VERSION} SET replication_state = jsonb_build_object('origin', %(origin)s::bigint)
+    WHERE id IN {_rows_named("%(version_id)s::text")}
+    """
+)
+
 KEYS = statement(
     f"""
     SELECT key FROM {OBJECT_VERSION}
@@ -175,7 +190,19 @@ class KeyRows:
 
     def __init__(self, pool: MetadataPool, bucket_id: int, key: str) -> None:
         self._pool = pool
+        self._name = key
         self._key = {"bucket_id": bucket_id, "key": key}
+
+    def in_bucket(self, bucket_id: int) -> KeyRows:
+        return KeyRows(self._pool, bucket_id, self._name)
+
+    async def origin(self, version_id: str) -> int | None:
+        """Return the id of the bucket that a replica came from, if that was recorded."""
+        rows = await self._pool.read(ORIGIN, {**self._key, "version_id": version_id})
+        return rows[0][0] if rows else None
+
+    async def set_origin(self, version_id: str, bucket_id: int) -> None:
+        await self._pool.execute(SET_ORIGIN, {**self._key, "version_id": version_id, "origin": bucket_id})
 
     async def waiting(self, since: datetime, after: int) -> list[VersionRow]:
         """Return a page of the versions after the row `after` that are pending or have failed, the oldest first."""

@@ -107,6 +107,7 @@ def test_which_bucket_of_the_name_is_the_destination(
 
 def test_only_a_new_destination_for_existing_objects_needs_completed_versions_checked() -> None:
     former = Replication((rule("a", existing=True, destination_id=1),), "")
+    assert not adds_existing(Replication((rule("a", existing=True),), ""), former)
     assert not adds_existing(former, Replication((*former.rules, rule("b", "other")), ""))
     assert adds_existing(former, Replication((*former.rules, rule("b", "other", existing=True)), ""))
     assert adds_existing(former, Replication((rule("a", existing=True, destination_id=2),), ""))

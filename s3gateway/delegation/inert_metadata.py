@@ -1,0 +1,35 @@
+"""Renames the metadata on which a replica's destination would act, with rights that the original's writer lacks."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from dataplane.contracts import BucketRecord, ObjectVersion
+from dataplane.errors import BrokenLink
+from dataplane.objects.delegation import IsReplicated
+from s3gateway.http.headers import EXTRACT_METADATA
+from s3gateway.operations.links import LINK, is_link, target_name
+
+INERT: Final = "anvil-inert-"
+
+
+async def inert_metadata(
+    bucket: BucketRecord, source: ObjectVersion, is_replicated: IsReplicated, *, remote: bool
+) -> tuple[dict[str, str], list[str]]:
+    """Return the replica's metadata, and a sentence for each name that was changed.
+
+    A link stays a link only if its target is replicated too. Other keys of the destination are not the writer's.
+    """
+    commands = [EXTRACT_METADATA] if remote and EXTRACT_METADATA in source.user_metadata else []
+    if is_link(source) and not await _has_replicated_target(bucket, source, is_replicated):
+        commands.append(LINK)
+    metadata = {INERT + name if name in commands else name: value for name, value in source.user_metadata.items()}
+    notes = [f"The metadata {name!r} was stored as {INERT + name!r}, so that it has no effect." for name in commands]
+    return metadata, notes
+
+
+async def _has_replicated_target(bucket: BucketRecord, link: ObjectVersion, is_replicated: IsReplicated) -> bool:
+    try:
+        return await is_replicated(*target_name(bucket.name, link.key, link.user_metadata))
+    except BrokenLink:
+        return False
