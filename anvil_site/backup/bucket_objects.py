@@ -94,9 +94,9 @@ class Report:
         self.left_out += 1
         self.say(f"{what} is left out: {reason}.")
 
-    def made_private(self, key: str, version_id: str) -> None:
+    def made_private(self, key: str, version_id: str, reason: str) -> None:
         self.changed += 1
-        self.say(f"{_version(key, version_id)} loses its public grants: the bucket blocks public ACLs.")
+        self.say(f"{_version(key, version_id)} loses {reason}.")
 
 
 def _version(key: str, version_id: str) -> str:

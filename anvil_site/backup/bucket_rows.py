@@ -31,6 +31,7 @@ from control.services.origin import Origin
 from dataplane.contracts import DocumentKind
 from dataplane.errors import TooManyBuckets
 from dataplane.metadata.database.tables import BUCKET_STATE
+from s3gateway.shapes.rules.logging_rule import read_rule
 
 BUCKET: Final = "control_bucket"
 DOCUMENT: Final = "control_bucketdocument"
@@ -82,6 +83,9 @@ class SavedBucket:
     def id(self) -> int:
         return int(self.row["id"] or 0)
 
+    def is_same_as(self, bucket: Bucket) -> bool:
+        return bucket.created_at == _created(self.row)
+
     def document(self, kind: DocumentKind) -> str | None:
         return next((row["text"] for row in self.documents if row["kind"] == kind), None)
 
@@ -100,7 +104,7 @@ def destination(options: Options, saved: SavedBucket, request: BucketRequest, sa
         if request.into is not None:
             raise BackupFailed(f"There is no bucket {name!r}. Create it for the tenant {owner!r} first.")
         return _bring_back(options, saved, tenant, request.origin, say)
-    if request.into is None and present.created_at != _created(saved.row):
+    if request.into is None and not saved.is_same_as(present):
         raise BackupFailed(
             f"The bucket {name!r} is not the one in the backup: it was deleted and created again, and other people "
             f"may have access to it. To restore into it all the same, add --into {name}. To get the old bucket back "
@@ -155,12 +159,23 @@ def _bring_back(
                 _insert(control, DOCUMENT, {**document, "bucket_id": number}, without="id")
             else:
                 say(f"Set the {document['kind']} configuration again: it was for another deployment or tenant.")
+        if keeps_destinations and (target := _unconfirmed_log_target(saved, tenant)):
+            say(f"Set the logging configuration again: until then, {target!r} of another tenant gets no logs.")
         audit.record(origin, "bucket.create", name, tenant=tenant.name, after={"name": name, "region": options.region})
         announce(Changed.BUCKET, name)
         regional.execute(f"DELETE FROM {BUCKET_STATE} WHERE bucket_id = %s", [number])
         _insert(regional, BUCKET_STATE, {**saved.state, "bucket_id": number, "deleted": False})
         regional.commit()  # First, so that whoever sees the bucket finds its state.
     return Bucket.objects.select_related("tenant").get(pk=number)
+
+
+def _unconfirmed_log_target(saved: SavedBucket, tenant: Tenant) -> str | None:
+    """Return the name of another tenant's target bucket if its id is not recorded, as in backups of older versions."""
+    text = saved.document(DocumentKind.LOGGING)
+    rule = None if text is None else read_rule(text)
+    target = None if rule is None else Bucket.objects.filter(name=rule.target_bucket).exclude(tenant=tenant).first()
+    recorded = {row["name"] for row in saved.documents if row["kind"] == DocumentKind.LOGGING_TARGET}
+    return None if target is None or str(target.pk) in recorded else target.name
 
 
 def _number(control: Connection, regional: Connection, saved: SavedBucket) -> int:

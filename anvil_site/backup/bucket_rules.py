@@ -18,7 +18,8 @@ from anvil_site.backup.instant import Connection
 from anvil_site.backup.target import BackupFailed
 from control.models import Bucket, EncryptionKey
 from control.services.buckets import bucket_documents
-from dataplane.access.acl import is_public, read_acl, write_acl
+from dataplane.access.acl import Ownership, is_public, read_acl, without_public, write_acl
+from dataplane.access.rules import NO_BLOCK, PublicAccessBlock
 from dataplane.contracts import DocumentKind, Versioning
 from dataplane.metadata.models import BucketStateRow
 from dataplane.seals import SealKind
@@ -52,8 +53,15 @@ class BucketRules:
             self._conflicts += _default_conflicts(
                 saved, state, bucket_documents.get(bucket.pk, DocumentKind.ENCRYPTION)
             )
-        block = bucket_documents.get(bucket.pk, DocumentKind.PUBLIC_ACCESS_BLOCK)
-        self._blocks_public_acls = block is not None and parse_public_access(parse(block.encode())).block_public_acls
+        # Grants that had no effect in the saved bucket must not take effect in another one.
+        is_other = not saved.is_same_as(bucket)
+        self._owner = bucket.tenant.name
+        self._drops_acls = is_other and saved.document(DocumentKind.OWNERSHIP) == Ownership.ENFORCED
+        self._why_not_public = ""
+        if _block(bucket_documents.get(bucket.pk, DocumentKind.PUBLIC_ACCESS_BLOCK)).block_public_acls:
+            self._why_not_public = "the bucket blocks public ACLs"
+        elif is_other and _block(saved.document(DocumentKind.PUBLIC_ACCESS_BLOCK)).ignore_public_acls:
+            self._why_not_public = "the bucket in the backup ignored public ACLs"
         self._key_ids = [
             str(key) for key in EncryptionKey.objects.filter(tenant=bucket.tenant).values_list("pk", flat=True)
         ]
@@ -73,19 +81,31 @@ class BucketRules:
                     f"Nothing was restored into {self._name!r}. {count:,} of the versions, such as {key!r}, "
                     f"{conflict.reason}"
                 )
+        if self._drops_acls:
+            query = f"""
+                UPDATE {VERSIONS} SET acl = NULL, owner = NULL WHERE acl IS NOT NULL OR owner <> %s
+                RETURNING key, version_id
+                """
+            for key, version_id in connection.cursor().stream(query, [self._owner]):
+                report.made_private(key, version_id, "its ACL and owner: the bucket in the backup had ACLs disabled")
+            connection.commit()
 
     def apply_to_keys(self, connection: Connection, keys: Sequence[str], report: Report) -> None:
-        """Leave out invalid keys, and remove the public grants that the bucket blocks."""
+        """Leave out invalid keys, and remove the public grants that are blocked or had no effect."""
         if invalid := [key for key in keys if not _is_valid(key)]:
             leave_out(connection, "key = ANY (%(keys)s)", {"keys": invalid}, _INVALID_KEY, report)
-        if self._blocks_public_acls:
+        if self._why_not_public:
             query = f"SELECT id, key, version_id, acl FROM {VERSIONS} WHERE key = ANY (%s) AND acl IS NOT NULL"
             for row_id, key, version_id, text in connection.execute(query, [list(keys)]).fetchall():
                 if is_public(acl := read_acl(text, "")):
-                    kept = write_acl(tuple(grant for grant in acl if not is_public((grant,))), "")
+                    kept = write_acl(without_public(acl), "")
                     connection.execute(f"UPDATE {VERSIONS} SET acl = %s WHERE id = %s", [kept, row_id])
-                    report.made_private(key, version_id)
+                    report.made_private(key, version_id, f"its public grants: {self._why_not_public}")
         connection.commit()
+
+
+def _block(document: str | None) -> PublicAccessBlock:
+    return NO_BLOCK if document is None else parse_public_access(parse(document.encode()))
 
 
 def _is_valid(key: str) -> bool:

@@ -17,6 +17,7 @@ from django.db import transaction
 
 from anvil_site.backup import bucket_objects
 from anvil_site.backup.blob_files import read_blob
+from anvil_site.backup.bucket_grantees import doubtful_grants
 from anvil_site.backup.bucket_objects import BLOBS, PARTS, SORT_OUT, VERSIONS, Report
 from anvil_site.backup.bucket_rows import BUCKET, DOCUMENT, TENANT, BucketRequest, SavedBucket, destination
 from anvil_site.backup.bucket_rules import BucketRules
@@ -97,6 +98,8 @@ class BucketRestore:
             saved, bucket, rules = await in_thread(self._prepare, request)
             await asyncio.to_thread(self._load, connection, saved.id, bucket.id)
             await asyncio.to_thread(rules.apply_to_all, connection, self._report)
+            for notice in await in_thread(doubtful_grants, connection, self._tables, saved, bucket.id):
+                self._report.say(notice)
             async with all_stores(self._options, self._node) as engine:
                 quotas = QuotaKeeper(UsageRows(engine.metadata.pool), lambda tenant: in_thread(_bucket_ids, tenant))
                 _, versions, size = await asyncio.to_thread(bucket_objects.totals, connection)

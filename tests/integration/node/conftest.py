@@ -13,9 +13,11 @@ from pathlib import Path
 from typing import Any
 
 import boto3
+import psycopg
 import pytest
 from botocore.config import Config
 
+from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.support.node_process import (
     PRESENT,
     Software,
@@ -115,6 +117,13 @@ class Node:
             region_name=given["AWS_REGION"],
             config=Config(retries={"total_max_attempts": 1}, connect_timeout=10, read_timeout=30),
         )
+
+    def change_regional_rows(self, statement: str) -> None:
+        """Bring the embedded database into a state that no request produces."""
+        socket_dir = running_socket_dir(self.storage / "postgres")
+        assert socket_dir is not None
+        with psycopg.connect(socket_url(socket_dir, REGIONAL_DATABASE), autocommit=True) as connection:
+            assert connection.execute(statement).rowcount
 
     def children(self) -> dict[str, int]:
         """Pids by name; the database server's backends are not children of ours."""

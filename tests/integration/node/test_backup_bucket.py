@@ -77,6 +77,25 @@ def fill(s3: Any) -> None:
     s3.put_object(Bucket="locked", Key="held", Body=b"held", ObjectLockLegalHoldStatus="ON")
 
 
+def fill_with_grants(s3: Any) -> None:
+    for name in ("ignoring", "enforcing"):
+        s3.create_bucket(Bucket=name)
+        s3.put_object(Bucket=name, Key=name, Body=b"private", ACL="public-read")
+    s3.put_public_access_block(Bucket="ignoring", PublicAccessBlockConfiguration={"IgnorePublicAcls": True})
+    enforced = {"Rules": [{"ObjectOwnership": "BucketOwnerEnforced"}]}
+    s3.put_bucket_ownership_controls(Bucket="enforcing", OwnershipControls=enforced)
+
+    for name in ("granting", "logs"):
+        s3.create_bucket(Bucket=name)
+    s3.put_bucket_acl(Bucket="granting", GrantRead='id="gone"')
+    s3.put_object(Bucket="granting", Key="shared", Body=b"x", GrantRead='id="gone"')
+    statement = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::granting/*"}
+    policy = {"Version": "2012-10-17", "Statement": [{**statement, "Principal": {"AWS": "arn:aws:iam::gone:user/a"}}]}
+    s3.put_bucket_policy(Bucket="granting", Policy=json.dumps(policy))
+    logging = {"LoggingEnabled": {"TargetBucket": "logs", "TargetPrefix": ""}}
+    s3.put_bucket_logging(Bucket="granting", BucketLoggingStatus=logging)
+
+
 @pytest.fixture(scope="module")
 def saved(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Saved]:
     folder = tmp_path_factory.mktemp("bucket-restore")
@@ -87,6 +106,9 @@ def saved(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Saved]:
         fill(s3)
         node.command("tenants_create", "--name", "gone")
         node.command("buckets_create", "--bucket", "of-gone", "--tenant-name", "gone")
+        fill_with_grants(s3)
+        s3.put_object(Bucket="ignoring", Key="reserved", Body=b"x")
+        node.change_regional_rows("UPDATE object_version SET key = '_anvil/x' WHERE key = 'reserved'")
         node.command("backup_create", str(folder / "backups"))
         yield Saved(node, s3, folder / "backups")
     finally:
@@ -144,6 +166,27 @@ def test_objects_never_go_to_another_tenant(saved: Saved) -> None:
     saved.manage("tenants_create", "--name", "gone")
     assert "--allow-recreated-tenant" in saved.restore("of-gone", status=1)[1]
     saved.restore("of-gone", "--allow-recreated-tenant")
+
+    # The names in the grants and in the logging configuration of this bucket now mean the new tenant.
+    saved.empty("granting")
+    for name in ("granting", "logs"):
+        saved.s3.delete_bucket(Bucket=name)
+    saved.manage("buckets_create", "--bucket", "logs", "--tenant-name", "gone")
+    _, said = saved.restore("granting")
+    for where in ("restored objects", "bucket ACL", "bucket policy"):
+        assert f"{where}: 'gone' is named there" in said
+    assert "Set the logging configuration again" in said
+
+
+def test_dormant_grants_and_reserved_keys_do_not_reach_another_bucket(saved: Saved) -> None:
+    saved.s3.create_bucket(Bucket="plain")
+    assert saved.restore("enforcing", "--into", "plain")[0]["made_private"] == 1
+    summary, said = saved.restore("ignoring", "--into", "plain", status=1)
+    assert (summary["keys"], summary["made_private"], summary["left_out"]) == (1, 1, 1)
+    assert "'_anvil/x' is left out: its key is reserved" in said
+    for key in ("enforcing", "ignoring"):
+        assert App(saved.node.description["api_url"], "").raw("GET", f"/plain/{key}").status == 403
+        assert saved.s3.get_object(Bucket="plain", Key=key)["Body"].read() == b"private"
 
 
 def test_rules_that_were_tightened_since_the_backup_hold(saved: Saved) -> None:
