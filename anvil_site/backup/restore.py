@@ -2,25 +2,27 @@
 
 Content first, each blob with its row; then the rows of the region, in one transaction; those of the global database
 last, so that nobody sees a bucket before all that is in it. Killed anywhere, the same restore goes on where it was.
+Each load records in its own transaction that it has happened, because clients may write as soon as the last one has.
 Must not know: the command line.
 """
 
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
 from typing import Any, Final
-from uuid import UUID
+from uuid import UUID, uuid4
 
-from django.db import transaction
+from django.db import connections, transaction
 
 from anvil_site.backup.alone import alone
 from anvil_site.backup.blob_files import read_blob
 from anvil_site.backup.data_migrations import replay_data_migrations
-from anvil_site.backup.instant import connected, take_time
+from anvil_site.backup.instant import Connection, connected, take_time
 from anvil_site.backup.manifest import File, Manifest, complete_backups
 from anvil_site.backup.packed_files import lines, unpacked
 from anvil_site.backup.progress import Progress
@@ -39,7 +41,7 @@ from anvil_site.node.cluster.membership_feed import feed_path, look
 from anvil_site.node.engine import Engine, open_engine
 from anvil_site.node.processes.running_node import RunningNode
 from control.deployment import installed
-from control.models import BackupSchedule, Bucket
+from control.models import AuditEntry, BackupSchedule, Bucket
 from control.services import audit
 from control.services.buckets import bucket_phases
 from control.services.origin import Origin
@@ -48,7 +50,7 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import parse_profile
 from dataplane.leases.state import HeldLease
-from dataplane.metadata.database.tables import BLOB, VECTOR_ITEM
+from dataplane.metadata.database.tables import BLOB, LEASE, VECTOR_ITEM
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.metadata.vectors.item_rows import VectorsUnavailable
 from dataplane.shards.blob_ids import new_blob_id
@@ -62,11 +64,11 @@ _BLOBS_AT_ONCE: Final = 4
 _MOST_DAMAGED: Final = 1000
 """Of more the place itself is wrong."""
 _NULL: Final = b"\\N"
-_HOLDS: Final = {
-    GLOBAL_ALIAS: "SELECT EXISTS (SELECT FROM control_bucket)",
-    REGIONAL_ALIAS: "SELECT EXISTS (SELECT FROM object_version) OR EXISTS (SELECT FROM blob WHERE refs > 0)",
-}
-_LOADS: Final = {REGIONAL_ALIAS: load_regional_with_tasks_held, GLOBAL_ALIAS: load_global}
+_BUCKETS: Final = "SELECT EXISTS (SELECT FROM control_bucket)"
+_OBJECTS: Final = "SELECT EXISTS (SELECT FROM object_version)"
+_HOLDS: Final = {GLOBAL_ALIAS: _BUCKETS, REGIONAL_ALIAS: f"{_OBJECTS} OR EXISTS (SELECT FROM blob WHERE refs > 0)"}
+_ACTION: Final = "backup.restore"
+_MARK: Final = f"UPDATE {LEASE} SET cursor = cursor || %s::jsonb WHERE name = '{RESTORE_LEASE}'"  # noqa: S608
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,29 +105,35 @@ async def restore(
         begun = await leases.read_cursor(RESTORE_LEASE) or {}
         if begun.get("backup") != manifest.id or begun.get("done"):
             await asyncio.to_thread(_require_empty, urls, aliases, begun)
-        if not request.without_pgvector and await asyncio.to_thread(lacks_pgvector, urls[REGIONAL_ALIAS], manifest):
-            raise BackupFailed(
-                f"The backup contains vectors. {VectorsUnavailable()} To restore first and install it later, add "
-                "--without-pgvector: vector queries fail until then."
-            )
-        needed = [table for table in manifest.tables if DATABASES[table["database"]] in aliases]
-        await asyncio.to_thread(require_intact, target, manifest, needed)
+            begun = {}
+        # The cursor gets "losses" with the regional rows. The audit entry with "attempt" comes with the global rows.
+        cursor = {"backup": manifest.id, "attempt": str(uuid4()), **begun}
+        is_loaded = "losses" in cursor and (request.region_only or await in_thread(_is_audited, cursor["attempt"]))
         held = (lease.name, lease.holder, lease.token)
-        await leases.save_cursor(*held, {"backup": manifest.id})
-        losses = await _Restore(options, node, target, manifest, progress).run(aliases)
-        await in_thread(_conclude, target, manifest, request)
-        await leases.save_cursor(*held, {"backup": manifest.id, "done": True})
+        steps = _Restore(options, node, target, manifest, progress, request=request)
+        if is_loaded:
+            losses = Losses(**cursor["losses"])
+        else:
+            await asyncio.to_thread(steps.require_possible, aliases)
+            await leases.save_cursor(*held, cursor)
+            losses = await steps.load(cursor["attempt"])
+        await steps.finish(aliases, cursor["attempt"])
+        await leases.save_cursor(*held, {**await leases.read_cursor(RESTORE_LEASE), "done": True})
         return losses
 
     return await alone(options, RESTORE_LEASE, work)
 
 
-def _conclude(target: Target, manifest: Manifest, request: Request) -> None:
-    with transaction.atomic():
-        if request.region_only:  # The schedules have survived, but their places belong to the lost regional database.
-            BackupSchedule.objects.filter(region__name=manifest.region).update(paused=True, last_error="")
-        details = {"place": str(target), "region": manifest.region, "region_only": request.region_only}
-        audit.record(request.origin, "backup.restore", manifest.id, after=details)
+def _is_audited(attempt: str) -> bool:
+    return AuditEntry.objects.filter(action=_ACTION, after__attempt=attempt).exists()
+
+
+def _require_unused(connection: Connection, query: str) -> None:
+    if connection.execute(query).fetchone() == (True,):
+        raise BackupFailed(
+            "This cluster holds buckets or objects that clients have written since the restore began, and continuing "
+            "would delete them. Delete them yourself and run the command again, or restore into a new cluster."
+        )
 
 
 def require_intact(target: Target, manifest: Manifest, tables: Iterable[File]) -> None:
@@ -213,8 +221,16 @@ class _Row:
 
 class _Restore:
     def __init__(
-        self, options: Options, node: RunningNode, target: Target, manifest: Manifest, progress: Progress
+        self,
+        options: Options,
+        node: RunningNode,
+        target: Target,
+        manifest: Manifest,
+        progress: Progress,
+        *,
+        request: Request,
     ) -> None:
+        self._request = request
         self._options = options
         self._node = node
         self._target = target
@@ -226,20 +242,53 @@ class _Restore:
         self._urls = urls_by_alias(options)
         self._settings = WriteSettings(segment_bytes=options.segment_bytes, floor_profile=options.min_profile)
 
-    async def run(self, aliases: Sequence[str]) -> Losses:
-        """Restore the content, and then the databases in the order of their `aliases`."""
+    def require_possible(self, aliases: Sequence[str]) -> None:
+        self._require_no_client_data()
+        if not self._request.without_pgvector and lacks_pgvector(self._urls[REGIONAL_ALIAS], self._manifest):
+            raise BackupFailed(
+                f"The backup contains vectors. {VectorsUnavailable()} To restore first and install it later, add "
+                "--without-pgvector: vector queries fail until then."
+            )
+        needed = [table for table in self._manifest.tables if DATABASES[table["database"]] in aliases]
+        require_intact(self._target, self._manifest, needed)
+
+    async def load(self, attempt: str) -> Losses:
+        """Restore the content, the regional rows and then the global ones."""
         [blobs] = [table for table in self._manifest.tables if table["table"] == BLOB]
         async with all_stores(self._options, self._node) as engine:
             rows = self._rows(blobs)
             while page := await asyncio.to_thread(lambda: list(islice(rows, _PAGE))):
                 await self._put(page, blobs["columns"], engine)
-        for alias in aliases:
-            await asyncio.to_thread(self._load, alias, _LOADS[alias])
-        if GLOBAL_ALIAS not in aliases:
+        await asyncio.to_thread(self._load_regional)
+        if not self._request.region_only:
+            await in_thread(self._load_global, attempt)
+        return self._losses
+
+    async def finish(self, aliases: Sequence[str], attempt: str) -> None:
+        """Run the steps that may be repeated while clients write."""
+        if self._request.region_only:
             await in_thread(make_missing_bucket_states, self._options.region)
+            await in_thread(self._conclude_region, attempt)
         await in_thread(replay_data_migrations, self._manifest, aliases)
         await asyncio.to_thread(self._release_tasks)
-        return self._losses
+
+    def _require_no_client_data(self) -> None:
+        """Without buckets, any objects are those of an interrupted restore."""
+        alias, query = (REGIONAL_ALIAS, _OBJECTS) if self._request.region_only else (GLOBAL_ALIAS, _BUCKETS)
+        with connected(self._urls[alias]) as connection:
+            _require_unused(connection, query)
+
+    def _conclude_region(self, attempt: str) -> None:
+        with transaction.atomic():
+            if not _is_audited(attempt):
+                # The schedules have survived, but their places belong to the lost regional database.
+                BackupSchedule.objects.filter(region__name=self._manifest.region).update(paused=True, last_error="")
+                self._audit(attempt)
+
+    def _audit(self, attempt: str) -> None:
+        manifest, request = self._manifest, self._request
+        details = {"place": str(self._target), "region": manifest.region, "region_only": request.region_only}
+        audit.record(request.origin, _ACTION, manifest.id, after={**details, "attempt": attempt})
 
     def _release_tasks(self) -> None:
         with connected(self._urls[REGIONAL_ALIAS]) as connection:
@@ -247,16 +296,28 @@ class _Restore:
             release_tasks(connection)
             connection.commit()
 
-    def _load(self, alias: str, load_rows: Any) -> None:
-        [database] = [name for name, known in DATABASES.items() if known == alias]
-        tables = [table for table in self._manifest.tables if table["database"] == database and table["table"] != BLOB]
-        with connected(self._urls[alias]) as connection:
+    def _load_regional(self) -> None:
+        with connected(self._urls[REGIONAL_ALIAS]) as connection:
             take_time(connection)
-            go_on_after(connection, self._manifest.sequences[database])
-            load_rows(connection, self._options.region, self._texts(tables))
+            connection.execute("LOCK TABLE object_version IN SHARE ROW EXCLUSIVE MODE")
+            self._require_no_client_data()
+            go_on_after(connection, self._manifest.sequences["regional"])
+            load_regional_with_tasks_held(connection, self._options.region, self._texts("regional"))
+            connection.execute(_MARK, [json.dumps({"losses": asdict(self._losses)})])
             connection.commit()
 
-    def _texts(self, tables: Sequence[File]) -> Iterator[tuple[str, Sequence[str], Iterator[bytes]]]:
+    def _load_global(self, attempt: str) -> None:
+        with transaction.atomic():
+            connection: Connection = connections[GLOBAL_ALIAS].connection
+            take_time(connection)
+            connection.execute("LOCK TABLE control_bucket IN SHARE ROW EXCLUSIVE MODE")
+            _require_unused(connection, _BUCKETS)
+            go_on_after(connection, self._manifest.sequences["global"])
+            load_global(connection, self._options.region, self._texts("global"))
+            self._audit(attempt)
+
+    def _texts(self, database: str) -> Iterator[tuple[str, Sequence[str], Iterator[bytes]]]:
+        tables = [table for table in self._manifest.tables if table["database"] == database and table["table"] != BLOB]
         for table in tables:
             yield table["table"], table["columns"], unpacked(self._target, table, self._envelope)
             self._progress.rows += table["rows"]
