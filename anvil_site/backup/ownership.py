@@ -115,7 +115,8 @@ def _read_owner(target: Target) -> _Owner | None:
 
 def _refusal(target: Target, claimant: Claimant, finding: str) -> ForeignPlaceError:
     return ForeignPlaceError(
-        f"{target} {finding}. This is the deployment {claimant.id!r}, so give it a place of its own. If it replaces "
-        "the one that made those backups, as after a restore, run `anvil backup create` or `anvil backup schedule` "
-        "once with --adopt: the old backups then count towards --keep, and their maker can no longer write there."
+        f"{target} {finding}. This is the deployment {claimant.id!r}. A place cannot be shared: if the other "
+        "deployment still exists, use a new place. Only if this one replaces it, as after a restore, run `anvil backup "
+        "create` or `anvil backup schedule` once with --adopt: --keep then deletes the other's backups, and the other "
+        "can no longer write there."
     )

@@ -25,18 +25,29 @@ from anvil_site.backup.verify import find_damage
 class Pruned:
     removed: list[str]
     problem: str | None = None
-    """Why no content was removed."""
+    """Why not everything was removed."""
 
 
 def keep_newest(target: Target, own: Sequence[str], count: int) -> Pruned:
     """Remove all but the last `count` of the `own` backups. The newest one that lacks no blob always stays.
 
-    The caller must own the place, and no backup may be running there.
+    The caller must own the place, and no backup may be running there. A failure is returned as a problem: if it made
+    the backup fail, each repetition would push another old one out.
     """
+    removed: list[str] = []
+    try:
+        return Pruned(removed, _prune(target, own, count, removed))
+    except BackupFailed as error:
+        return Pruned(removed, f"The removal of old backups has stopped: {error}")
+
+
+def _prune(target: Target, own: Sequence[str], count: int, removed: list[str]) -> str | None:
+    """Append each removed backup to `removed`. Return the reason if the content had to stay."""
     complete = next((backup_id for backup_id in reversed(own) if _lacks_nothing(target, backup_id)), None)
     old = [backup_id for backup_id in own[: max(0, len(own) - count)] if backup_id != complete]
     for backup_id in old:
         target.remove(manifest_file(backup_id))  # Without its manifest, nobody reads a half-removed backup.
+        removed.append(backup_id)
     kept = complete_backups(target)
     for entry in list(target.entries(BACKUPS)):  # This includes what killed backups left behind.
         _, backup_id, *rest = entry.name.split("/")
@@ -45,9 +56,9 @@ def keep_newest(target: Target, own: Sequence[str], count: int) -> Pruned:
     try:
         lists = [_intact_list(target, backup_id) for backup_id in kept]
     except BackupFailed as error:
-        return Pruned(old, f"No content was removed, because it is unknown what a kept backup needs: {error}")
+        return f"No content was removed, because it is unknown what a kept backup needs: {error}"
     _remove_content(target, merge(*(listed_blobs(target, listed) for listed in lists)))
-    return Pruned(old)
+    return None
 
 
 def _lacks_nothing(target: Target, backup_id: str) -> bool:

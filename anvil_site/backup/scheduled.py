@@ -10,7 +10,6 @@ from anvil_site.backup.create import create
 from anvil_site.backup.manifest import instant_of
 from anvil_site.backup.places import target_at
 from anvil_site.backup.progress import Progress
-from anvil_site.backup.target import BackupFailed
 from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
 from control.deployment import installed
@@ -60,17 +59,13 @@ class ScheduledBackups:
             logger.warning("Damaged files of the backup were copied again", extra={**facts, "files": made.repaired})
         if made.foreign:
             logger.warning("Backups of unknown origin are kept", extra={**facts, "foreign": made.foreign})
-        if manifest.unreadable:
-            raise BackupFailed(
-                f"{manifest.id} was made, but lacks {len(manifest.unreadable)} blobs that are unreadable"
-            )
-        problem = f"{manifest.id} was made. {made.problems[0]}" if made.problems else ""
-        await in_thread(backup_schedules.done, schedule, manifest.id, problem)
+        lacking = [f"It lacks {len(manifest.unreadable)} blobs that are unreadable."] if manifest.unreadable else []
+        problems = [*lacking, *made.problems]
+        problem = f"{manifest.id} was made. {problems[0]}" if problems else ""
+        await in_thread(backup_schedules.done, schedule, None if lacking else manifest.id, problem)
         if problem:
             metrics.BACKUP_RUNS_FAILED.inc()
-            logger.error(
-                "Backup made with problems", extra={**facts, "problems": len(made.problems), "reason": problem}
-            )
+            logger.error("Backup made with problems", extra={**facts, "problems": len(problems), "reason": problem})
         else:
             metrics.BACKUP_RUNS_DONE.inc()
             logger.info("Backup made", extra={**facts, "removed": made.removed, "verified": verify})

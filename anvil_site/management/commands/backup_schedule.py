@@ -28,7 +28,8 @@ _SECONDS: Final = {"m": 60, "h": 3600, "d": 86400}
 class Command(BackupCommand):
     help = (
         "Have the nodes back up to PLACE by themselves, the first time at once; without PLACE show the schedules. A "
-        "folder is that of this node; the credential for a bucket is stored encrypted."
+        "folder is that of this node; the credential for a bucket is stored encrypted. An existing schedule keeps the "
+        "settings that are not given, and stays paused without --resume."
     )
     changes_things = True
 
@@ -36,21 +37,18 @@ class Command(BackupCommand):
         parser.add_argument(
             "target", nargs="?", metavar="PLACE", help="a folder, s3://BUCKET/FOLDER or ALIAS:BUCKET/FOLDER"
         )
-        parser.add_argument("--every", type=_period, default="1d", metavar="TIME", help="30m, 6h or 1d; default: 1d")
-        parser.add_argument("--keep", type=limit, default=7, metavar="N", help="keep the newest N; default: 7")
+        parser.add_argument("--every", type=_period, metavar="TIME", help="30m, 6h or 1d; default: 1d")
+        parser.add_argument("--keep", type=limit, metavar="N", help="keep the newest N; default: 7")
         parser.add_argument(
             "--verify-every",
             type=_period_or_never,
-            default="7d",
             metavar="TIME",
             help="how often a backup is read again and repaired, or `never`; default: 7d",
         )
         add_adopt(parser)
         only = parser.add_mutually_exclusive_group()
         only.add_argument("--remove", action="store_true", help="end the schedule; its backups stay")
-        only.add_argument(
-            "--resume", action="store_true", help="resume a schedule that a restore has paused, unchanged"
-        )
+        only.add_argument("--resume", action="store_true", help="resume a schedule that a restore has paused")
 
     def run(self, **given: Any) -> None:
         from anvil_site.configuration.option_sources import load_options
@@ -60,8 +58,9 @@ class Command(BackupCommand):
 
         options = load_options(os.environ)
         region, text, origin = Region.objects.get(name=options.region), given["target"], self.origin(given)
+        settings = backup_schedules.Settings(given["every"], given["keep"], given["verify_every"])
         if text is None:
-            if given["remove"] or given["resume"] or given["adopt"]:
+            if given["remove"] or given["resume"] or given["adopt"] or settings != backup_schedules.Settings():
                 raise CommandError("name the PLACE of the schedule", returncode=USAGE)
             self.list([_row(schedule) for schedule in region.backup_schedules.all()], columns=_COLUMNS)
             return
@@ -83,20 +82,12 @@ class Command(BackupCommand):
         node_id = _node_id() if place.is_local else ""
         backup_schedules.validate_period(given["every"])
         self._check_owner(options, place, adopt=given["adopt"])
-        if paused is not None:
-            self.show(_row(backup_schedules.resume(paused, node_id=node_id, origin=origin)))
-            return
         schedule = backup_schedules.put(
-            region,
-            place,
-            node_id=node_id,
-            every_seconds=given["every"],
-            keep=given["keep"],
-            verify_every_seconds=given["verify_every"],
-            key_ring=key_ring,
-            origin=origin,
+            region, place, settings, node_id=node_id, resume=given["resume"], key_ring=key_ring, origin=origin
         )
         self.show(_row(schedule))
+        if schedule.paused:
+            self.stderr.write("The schedule is paused. Run the command with --resume to start it.")
 
     def _check_owner(self, options: Options, place: BackupPlace, *, adopt: bool) -> None:
         from anvil_site.backup.deployment import Deployment

@@ -5,12 +5,13 @@ Must not know: how a backup is made.
 
 from __future__ import annotations
 
+from dataclasses import asdict, dataclass
 from datetime import timedelta
 from typing import NamedTuple
 
 from django.db import transaction
-from django.db.models import Count, Min, Q
-from django.db.models.functions import Now
+from django.db.models import Count, F, Min, Q
+from django.db.models.functions import Least, Now
 
 from control.backup_place import BackupPlace
 from control.models import BackupSchedule, Region
@@ -37,51 +38,63 @@ class Standing(NamedTuple):
     """Of the newest backups of each schedule."""
 
 
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """None keeps the value of an existing schedule, and is the default for a new one."""
+
+    every_seconds: int | None = None
+    keep: int | None = None
+    verify_every_seconds: int | None = None
+
+
+_DEFAULTS = {"every_seconds": 24 * 3600, "keep": 7}
 _AUDITED = ("place", "node_id", "endpoint_url", "access_key", "every_seconds", "keep", "verify_every_seconds", "paused")
 
 
-def validate_period(every_seconds: int) -> None:
-    if every_seconds < SHORTEST_SECONDS:
+def validate_period(every_seconds: int | None) -> None:
+    if every_seconds is not None and every_seconds < SHORTEST_SECONDS:
         raise InvalidArgument("every", str(every_seconds), f"at least {SHORTEST_SECONDS} seconds are needed")
 
 
 def put(
     region: Region,
     place: BackupPlace,
+    settings: Settings,
     *,
     node_id: str,
-    every_seconds: int,
-    keep: int,
-    verify_every_seconds: int,
+    resume: bool,
     key_ring: KeyRing,
     origin: Origin,
 ) -> BackupSchedule:
-    """Replaces the schedule of that place; the first backup is due at once. `node_id`: whose folder it is, else any
-    node makes the backups."""
-    validate_period(every_seconds)
+    """Create or change the schedule of the place. `node_id` is the node that has the folder, or empty for a bucket.
+
+    A backup is due at once if the schedule is new, is resumed or has failed. Otherwise an extra backup would push an
+    old one out.
+    """
+    validate_period(settings.every_seconds)
     key_id, sealed = key_ring.seal(place.secret_key.encode(), _context(place.text))
+    changes = {
+        "node_id": node_id if place.is_local else "",
+        "bucket": place.bucket,
+        "folder": place.folder,
+        "endpoint_url": place.endpoint_url,
+        "endpoint_region": place.endpoint_region,
+        "access_key": place.access_key,
+        "sealed_secret": sealed,
+        "key_id": key_id,
+        **{name: value for name, value in asdict(settings).items() if value is not None},
+    }
     with transaction.atomic():
-        schedule, _ = BackupSchedule.objects.update_or_create(
-            region=region,
-            place=place.text,
-            defaults={
-                "node_id": node_id if place.is_local else "",
-                "bucket": place.bucket,
-                "folder": place.folder,
-                "endpoint_url": place.endpoint_url,
-                "endpoint_region": place.endpoint_region,
-                "access_key": place.access_key,
-                "sealed_secret": sealed,
-                "key_id": key_id,
-                "every_seconds": every_seconds,
-                "keep": keep,
-                "verify_every_seconds": verify_every_seconds,
-                "paused": False,
-                "due_at": Now(),
-            },
+        schedule, is_new = BackupSchedule.objects.select_for_update().get_or_create(
+            region=region, place=place.text, defaults=_DEFAULTS
+        )
+        before = None if is_new else audit.snapshot(schedule, *_AUDITED)
+        wait = 0 if resume or schedule.last_error else settings.every_seconds or schedule.every_seconds
+        BackupSchedule.objects.filter(pk=schedule.pk).update(
+            **changes, paused=schedule.paused and not resume, due_at=Least(F("due_at"), Now() + timedelta(seconds=wait))
         )
         schedule.refresh_from_db()
-        audit.record(origin, "backup.schedule", place.text, after=audit.snapshot(schedule, *_AUDITED))
+        audit.record(origin, "backup.schedule", place.text, before=before, after=audit.snapshot(schedule, *_AUDITED))
     return schedule
 
 
@@ -91,16 +104,6 @@ def scheduled(region: Region, place: str) -> BackupSchedule:
     if schedule is None:
         raise NoSuchResource("scheduled backup", place)
     return schedule
-
-
-def resume(schedule: BackupSchedule, *, node_id: str, origin: Origin) -> BackupSchedule:
-    """Make the next backup due at once. `node_id` is the node that has the folder, or empty for a bucket."""
-    before = audit.snapshot(schedule, *_AUDITED)
-    with transaction.atomic():
-        BackupSchedule.objects.filter(pk=schedule.pk).update(paused=False, node_id=node_id, due_at=Now())
-        row = scheduled(schedule.region, schedule.place)
-        audit.record(origin, "backup.schedule", row.place, before=before, after=audit.snapshot(row, *_AUDITED))
-    return row
 
 
 def remove(region: Region, place: str, *, origin: Origin) -> None:
@@ -139,9 +142,14 @@ def verified(schedule: BackupSchedule) -> None:
     BackupSchedule.objects.filter(pk=schedule.pk).update(verified_at=Now())
 
 
-def done(schedule: BackupSchedule, backup_id: str, problem: str = "") -> None:
-    """Record a finished backup. A `problem` raises the alert, but does not bring the next backup forward."""
-    BackupSchedule.objects.filter(pk=schedule.pk).update(last_backup=backup_id, last_error=problem[:1000])
+def done(schedule: BackupSchedule, backup_id: str | None, problem: str = "") -> None:
+    """Record a finished backup; its id is None if it lacks content.
+
+    A `problem` raises the alert, but does not bring the next backup forward, because each one pushes an old one out.
+    """
+    BackupSchedule.objects.filter(pk=schedule.pk).update(
+        last_backup=backup_id or F("last_backup"), last_error=problem[:1000]
+    )
 
 
 def failed(schedule: BackupSchedule, reason: str) -> None:

@@ -10,6 +10,7 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -30,6 +31,7 @@ pytestmark = pytest.mark.slow
 KEY = hashlib.sha256(b"the server key").hexdigest()
 OLD = 40
 """Objects that are there before, and deleted during the backup."""
+UNFINISH = "UPDATE lease SET cursor = cursor - 'done' WHERE name = 'restore'"
 
 
 class Done(NamedTuple):
@@ -193,6 +195,11 @@ def test_a_backup_under_load_is_of_one_instant_and_restored_on_other_drives(
     assert refused.returncode == 1
     assert "holds buckets or objects" in refused.stderr
 
+    # This is the state of a restore that was killed after its last load.
+    new.change_regional_rows(UNFINISH)
+    new.command("backup_restore", place, created["backup"])
+    assert s3.get_object(Bucket="first", Key="a/0")["Body"].read() == b"written after the restore"
+
 
 def shown(node: Node, *arguments: str) -> Any:
     return json.loads(node.command(*arguments, "--format", "json").stdout)
@@ -271,7 +278,7 @@ def test_a_restored_copy_reaches_nothing_outside_until_it_is_told_to(
         node.command("webhooks_pause", *of_tenant, "--webhook-name", "hook")
         s3.put_object(Bucket="first", Key="queued", Body=b"x")
         wait_until(lambda: is_waiting(node, "queued"), "the event waits", pause_seconds=0.5)
-        node.command("backup_schedule", place, "--every", "6h")
+        node.command("backup_schedule", place, "--every", "6h", "--keep", "28")
         new = start_node("new", stores(tmp_path / "new", 1))
         wait_until(lambda: next(Path(place).glob("backups/*/manifest.json"), None), "the node makes the backup")
         new.wait_ready()
@@ -292,12 +299,11 @@ def test_a_restored_copy_reaches_nothing_outside_until_it_is_told_to(
         wait_until(lambda: {key for _, key in receiver.told("first")} == {"queued", "later"}, "both events arrive")
 
     assert "belongs to the deployment" in refusal(new, "backup_schedule", place, "--resume")
-    resumed = shown(new, "backup_schedule", place, "--resume", "--adopt")
-    assert (resumed["paused"], resumed["every_seconds"], resumed["node"]) == (
-        False,
-        6 * 3600,
-        new.description["node_id"],
-    )
+    adopted = shown(new, "backup_schedule", place, "--adopt", "--verify-every", "never")
+    assert (adopted["paused"], adopted["every_seconds"], adopted["keep"]) == (True, 6 * 3600, 28)
+    resumed = shown(new, "backup_schedule", place, "--resume", "--keep", "30")
+    assert (resumed["paused"], resumed["every_seconds"], resumed["keep"]) == (False, 6 * 3600, 30)
+    assert (resumed["verify_every_seconds"], resumed["node"]) == (None, new.description["node_id"])
     assert "belongs to the deployment" in refusal(node, "backup_create", place)
 
 
@@ -331,13 +337,17 @@ def test_create_and_restore_go_on_after_they_were_killed(node: Node, start_node:
     new = start_node("new", stores(tmp_path / "new", 1))
     new.wait_ready()
     killed(new, ("backup_restore", str(place)), lambda: next(new.storage.glob("shards/*/*/*"), None))
+    early = new.s3()
+    early.create_bucket(Bucket="early")
+    assert "clients have written since the restore began" in refusal(new, "backup_restore", str(place))
+    early.delete_bucket(Bucket="early")
     new.command("backup_restore", str(place))
     restored = as_before(new, node)
     wait_until(lambda: has(restored, "first"), "the node knows the restored buckets")
     assert require_content(restored) == OLD + 200
 
 
-def test_backups_go_to_a_bucket_by_schedule_and_old_ones_are_removed(node: Node) -> None:
+def test_backups_go_to_a_bucket_by_schedule_and_old_ones_are_removed(node: Node, tmp_path: Path) -> None:
     s3 = node.s3()
     s3.create_bucket(Bucket="backups")
     node.environ |= {**node.credentials, "AWS_ENDPOINT_URL": node.description["api_url"]}
@@ -364,13 +374,26 @@ def test_backups_go_to_a_bucket_by_schedule_and_old_ones_are_removed(node: Node)
     found = s3.list_objects_v2(Bucket="backups", Prefix="here/")["Contents"]
     assert max(entry["Size"] for entry in found) < 20 * 1024 * 1024
 
+    intact = set(tmp_path.glob("old*/shards/*/*/*"))
+    s3.put_object(Bucket="first", Key="lost", Body=bytes(300_000))
+    for shard in set(tmp_path.glob("old*/shards/*/*/*")) - intact:
+        shard.unlink()
+    folder = str(tmp_path / "incomplete")
+    node.command("backup_schedule", folder)
     node.command("backup_schedule", "s3://nowhere/here")
-    for shown in (
-        b'schedules{state="failed"} 1.0',
+    for metric in (
+        b'schedules{state="failed"} 2.0',
         b'schedules{state="good"} 1.0',
-        b'runs_total{outcome="failed"} 1.0',
+        b'runs_total{outcome="failed"} 2.0',
     ):
-        wait_until(lambda: b"anvil_backup_" + shown in node.get("/metrics")[1], "the failure is in the metrics")  # noqa: B023
+        wait_until(lambda: b"anvil_backup_" + metric in node.get("/metrics")[1], "the failure is in the metrics")  # noqa: B023
+    # Neither a changed setting nor a lost object causes an extra backup, which would push an old one out.
+    node.command("backup_schedule", place, "--verify-every", "never")
+    good, incomplete, failed = shown(node, "backup_schedule")
+    assert "lacks 1 blobs" in incomplete["last_error"]
+    soon = datetime.now(UTC) + timedelta(hours=2)
+    assert [datetime.fromisoformat(each["due"]) < soon for each in (good, incomplete, failed)] == [False, False, True]
+    node.command("backup_schedule", folder, "--remove")
     node.command("backup_schedule", "s3://nowhere/here", "--remove")
     node.command("backup_schedule", place, "--remove")
     assert json.loads(node.command("backup_schedule", "--format", "json").stdout) == []
@@ -427,3 +450,7 @@ def test_a_lost_region_comes_back_beside_the_global_database(
     s3 = app_of(new, issued).s3()
     assert require_content(s3) == 6
     s3.put_object(Bucket="later", Key="x", Body=b"x")
+    with psycopg.connect(servers[2]) as regional:
+        regional.execute(UNFINISH)
+    new.command("backup_restore", place, "--region-only", "--without-pgvector")
+    assert has(s3, "later", "x")

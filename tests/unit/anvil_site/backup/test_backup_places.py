@@ -13,7 +13,7 @@ from anvil_site.backup.ownership import OWNER_FILE, ForeignPlaceError, Holdings,
 from anvil_site.backup.progress import Progress
 from anvil_site.backup.retention import keep_newest
 from anvil_site.backup.stored_blobs import stored_blobs
-from anvil_site.backup.target import BackupFailed, Entry, FolderTarget, Target, write_file
+from anvil_site.backup.target import Entry, FolderTarget, Target, write_file
 from anvil_site.backup.verify import verify
 from tests.support.backup_places import add_backup, blob_id, flip
 
@@ -47,7 +47,9 @@ def test_a_place_is_taken_before_its_first_backup_is_complete(target: Target) ->
     require_usable(target, THEIRS)
     claim(target, OURS)
     for attempt in (claim, require_usable):
-        with pytest.raises(ForeignPlaceError, match=r"belongs to the deployment 'ours'.*--adopt"):
+        with pytest.raises(
+            ForeignPlaceError, match=r"belongs to the deployment 'ours'.*use a new place.*--adopt.*deletes"
+        ):
             attempt(target, THEIRS)
 
 
@@ -105,9 +107,10 @@ def test_a_store_that_does_not_sort_its_listings_loses_no_content(target: Target
         def entries(self, folder: str) -> Iterator[Entry]:
             return reversed(list(super().entries(folder)))
 
-    add_backup(target, FIRST, [1, 2, 3])
-    with pytest.raises(BackupFailed, match="out of order"):
-        keep_newest(Unsorted(tmp_path), [FIRST], 1)
+    add_backup(target, FIRST, [1])
+    add_backup(target, SECOND, [1, 2, 3])
+    pruned = keep_newest(Unsorted(tmp_path), [FIRST, SECOND], 1)
+    assert "out of order" in (pruned.problem or "")
     assert content(target) == [1, 2, 3]
 
 
