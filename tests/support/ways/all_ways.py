@@ -36,6 +36,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
     "Leases are rows beside the objects, and show nothing of them.": tuple(
         f"LeaseService.{name}" for name in ("AcquireLease", "RenewLease", "ReleaseLease", "ListLeases")
     ),
+    "It stores the id of the deployment, and no job holds it.": ("lease deployment",),
     "They work on shards, and neither show nor change an object.": (
         "task DeleteObject",
         "task RepairBlob",
