@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import sys
+import time
 from argparse import Namespace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from anvil_site.personaldb.agreed import AgreedCopy, beside
 from anvil_site.personaldb.group import Group
@@ -23,6 +24,8 @@ from dataplane.personaldb.tables import changes_in
 from dataplane.personaldb.values import RawText
 
 DAMAGED = 1
+
+_PROJECTING_SECONDS: Final = 120
 
 
 def run(session: Session, arguments: Namespace) -> int | None:
@@ -52,8 +55,11 @@ def run(session: Session, arguments: Namespace) -> int | None:
 
 
 def _project(session: Session, group: Group, definition: str) -> None:
-    told = group.projections(Path(definition).read_bytes() if definition else None)
-    bucket = group.name.partition("/")[0]
+    told, bucket = group.projections(None), group.name.partition("/")[0]
+    if definition:
+        former, told = told["projections"], _define(group, Path(definition).read_bytes())
+        for key in sorted(former.keys() - told["projections"].keys()):
+            session.output.notice(shown(f"{bucket}/{key} is no longer updated, and keeps its rows until you delete it"))
     for key, tables in told["projections"].items():
         session.output.result(
             shown(f"{bucket}/{key}: {', '.join(tables)}; at entry {told['index']} of {told['head']}"),
@@ -64,7 +70,18 @@ def _project(session: Session, group: Group, definition: str) -> None:
             fault=told["fault"],
         )
     if told["fault"]:
-        raise CommandFailed(f"the files could not be written: {told['fault']}")
+        raise CommandFailed(f"the files are not as defined: {told['fault']}")
+    if definition and told["projections"] and not told["index"]:
+        raise CommandFailed(f"the definition is stored, but the node has written no file in {_PROJECTING_SECONDS} s")
+
+
+def _define(group: Group, definition: bytes) -> dict[str, Any]:
+    """Replace the projections, and return their state once the node has written or refused them."""
+    told, deadline = group.projections(definition), time.monotonic() + _PROJECTING_SECONDS
+    while told["projections"] and not (told["index"] or told["fault"]) and time.monotonic() < deadline:
+        time.sleep(0.25)
+        told = group.projections(None)
+    return told
 
 
 def _repair(session: Session, path: Path, group: Group) -> None:

@@ -23,7 +23,7 @@ from dataplane.metadata.personaldb.group_rows import Group, GroupRows
 from dataplane.metadata.personaldb.projection_rows import Projected
 from dataplane.objects.delegation import Delegate, Delegates
 from dataplane.personaldb.entries import read_statement
-from dataplane.personaldb.projections import Definition, Projections
+from dataplane.personaldb.projections import CONTENT_TYPE, Definition, Projections
 from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
 
 logger = logging.getLogger(__name__)
@@ -33,7 +33,6 @@ _READERS_AT_ONCE: Final = 20
 """Groups whose readers are looked up in a turn."""
 RETRY_SECONDS: Final = 30.0
 """How long files wait after they were refused, for example by a policy or a quota."""
-_CONTENT_TYPE: Final = "application/vnd.sqlite3"
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +64,7 @@ class _Files:
             yield piece
 
     async def write(self, key: str, data: bytes) -> None:
-        await self.delegate.put(self.bucket, key, data, content_type=_CONTENT_TYPE)
+        await self.delegate.put(self.bucket, key, data, content_type=CONTENT_TYPE)
 
 
 class ProjectPersonalDbs:

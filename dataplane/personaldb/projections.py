@@ -20,6 +20,7 @@ from dataplane.personaldb.entries import PROJECTION, Kind, object_name, read_sta
 
 MAX_PROJECTIONS: Final = 20
 MAX_FILE_BYTES: Final = 64 << 20
+CONTENT_TYPE: Final = "application/vnd.sqlite3"
 _LIMITS: Final = Limits(memory_bytes=1 << 30, cpu_seconds=30)
 
 Definition = dict[str, Any]
@@ -45,7 +46,8 @@ def read_definition(text: bytes) -> Definition:
         raise InvalidArgument(
             "body",
             text[:80].decode(errors="replace"),
-            'it is JSON as {"KEY": {"TABLE": {"columns": ["id"], "where": {"owner": "ann"}}}}',
+            'it must be JSON like {"KEY": {"TABLE": {"columns": ["id"], "where": {"owner": "ann"}}}}. A table has only '
+            'the fields "columns" and "where", and "$reader" belongs inside "where"',
         ) from error
     if len(found) > MAX_PROJECTIONS:
         raise InvalidArgument("body", f"{len(found)} files", f"a group has {MAX_PROJECTIONS} projections at the most")

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.access.mandates import read_mandate, write_mandate
+from dataplane.errors import NoSuchKey
 from dataplane.metadata.personaldb.group_rows import Group, GroupRows
 from dataplane.personaldb.entries import MAX_INLINE_BYTES
-from dataplane.personaldb.projections import read_definition
+from dataplane.personaldb.projections import CONTENT_TYPE, read_definition
 from s3gateway.authorization.stages import Access
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.response import Response
@@ -32,6 +33,8 @@ async def put_personal_db_projections(call: Call) -> Response:
         check_key(key)
         await call.authorization.require(Access(OBJECT_WRITE, ("s3:PutObject",), call.bucket, key))
     group = await rows.find(call.bucket.id, call.key)
+    for key in definition.keys() - (await rows.projections.get(group.id)).definition.keys():
+        await _require_free(call, key)
     await rows.projections.set(group.id, definition, write_mandate(call.mandate))
     await call.audit("personaldb.project", {"files": sorted(definition)})
     return await _told(rows, group)
@@ -41,6 +44,16 @@ async def get_personal_db_projections(call: Call) -> Response:
     """With the entry that the files are at, and that of the group."""
     rows = _rows(call)
     return await _told(rows, await rows.find(call.bucket.id, call.key))
+
+
+async def _require_free(call: Call, key: str) -> None:
+    """Refuse a key that holds anything but the file of an earlier projection, which the node would overwrite."""
+    try:
+        found = await call.objects.head(call.bucket, key)
+    except NoSuchKey:
+        return
+    if found.headers.content_type != CONTENT_TYPE:
+        raise invalid_argument("key", key, "Another object has this key. Delete it first, or choose another key.")
 
 
 async def _told(rows: GroupRows, group: Group) -> Response:

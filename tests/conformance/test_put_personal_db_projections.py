@@ -45,6 +45,10 @@ def test_a_file_with_some_rows_follows_the_group(s3_node: S3Node, s3: Any, bucke
     laptop.anvil("sync", "notes.db")
     wait_until(reached, "the file has the change")
     assert rows() == [(2, "tea")]
+    (laptop.folder / "projections.json").write_text(json.dumps({"other.db": {"notes": {"where": {"ownr": "ann"}}}}))
+    told = laptop.refusal("project", "notes.db", "projections.json")
+    assert "has no column 'ownr'" in told
+    assert "of-ann.db is no longer updated" in told
 
 
 @pytest.mark.slow
@@ -54,7 +58,7 @@ def test_a_file_follows_what_its_reader_may_read(s3_node: S3Node, s3: Any, bucke
     laptop.sql("INSERT INTO notes VALUES (1, 'milk', ''), (2, 'tea', ''), (20, 'jam', '')")
     laptop.anvil("create", "notes.db", "--group", f"{bucket}/notes")
     (laptop.folder / "wanted.json").write_text(json.dumps({"ann.db": {"notes": {"where": {"$reader": "ann"}}}}))
-    laptop.anvil("project", "notes.db", "wanted.json")
+    assert "set-relations" in laptop.refusal("project", "notes.db", "wanted.json")
 
     def fault() -> str:
         return json.loads(s3_node.main.raw("GET", f"/{bucket}/notes", "personaldb-projections").body)["fault"] or ""
@@ -157,3 +161,10 @@ def test_conditions_see_where_the_files_were_ordered(
     s3.put_bucket_policy(Bucket=bucket, Policy=document(*({**deny, "Condition": each} for each in conditions)))
     _add_row(owner, bucket, group)
     assert (_settled(owner, bucket)["fault"] is None) == is_written
+
+
+def test_another_object_is_not_overwritten(s3_node: S3Node, s3: Any, bucket: str) -> None:
+    s3_node.main.raw("PUT", f"/{bucket}/notes", "personaldb", body=way.SCHEMA)
+    s3.put_object(Bucket=bucket, Key="report.pdf", Body=b"%PDF")
+    refused = _define(s3_node.main, bucket, "report.pdf")
+    assert (refused.status, b"Another object has this key" in refused.body) == (400, True)
