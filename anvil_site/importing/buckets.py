@@ -18,6 +18,7 @@ from anvil_site.importing.listing import list_versions, source_versions
 from anvil_site.importing.report import Outcome, Report
 from anvil_site.importing.settings import PLAIN_SETTINGS, Settings
 from anvil_site.s3client.failures import CommandFailed, Hopeless, Refused
+from anvil_site.s3client.names import shown
 from anvil_site.s3client.output import Output
 from anvil_site.s3client.store import Place, Store, document_of
 from anvil_site.s3client.transfers.workers import Workers
@@ -176,6 +177,10 @@ def _copy_object_lock(context: Context, settings: Settings) -> None:
 
 def _sync_objects(context: Context, keys: KeySync) -> None:
     journal, options = context.journal, context.options
+    if context.place.key and not any(
+        next(journal.source_keys(with_empty_version=empty), None) for empty in (False, True)
+    ):
+        context.report.output.notice(f"the source has nothing below {shown(context.place.key)}")
     is_replaced = journal.check_source_replaced(context.place.key)
     context.report.output.expect(journal.source_bytes())
     context.report.output.expect_no_more()

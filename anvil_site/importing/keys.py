@@ -144,7 +144,10 @@ class KeySync:
         context, listed = self.context, version.listed
         if not self._has_same_content(listed, copy):
             if copy.version_id != NULL or not self._is_older(copy, version):
-                raise ConflictError(f"the target has other content, written at {copy.modified:%FT%TZ}, which stays")
+                raise ConflictError(
+                    f"the target has other content, written at {copy.modified:%FT%TZ}, which stays; to settle this, "
+                    "delete the object on the side that is outdated"
+                )
             if not context.options.replace_older:
                 raise ConflictError(
                     "the target has content that no import wrote; --replace-older overwrites it if older"

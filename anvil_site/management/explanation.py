@@ -74,6 +74,10 @@ def explain(asked: AccessQuestion, *, accountless: str, region: str) -> Explanat
 def _check(asked: AccessQuestion) -> None:
     if "\0" in asked.resource:
         raise InvalidArgument("resource", asked.resource[:100], "it cannot contain the NUL character.")
+    if asked.resource.startswith("s3://"):
+        raise InvalidArgument("resource", asked.resource[:100], "write it without s3://, as BUCKET/KEY.")
+    if asked.action.startswith(("object:", "bucket:")):
+        raise InvalidArgument("action", asked.action[:100], "that is a grant; name a policy action, as s3:GetObject.")
     try:
         ip_address(asked.source_ip or "::")
     except ValueError:

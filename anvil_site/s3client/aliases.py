@@ -42,6 +42,8 @@ def _credential(environment: Mapping[str, str], arguments: Namespace) -> Credent
     access_key, secret_key = arguments.access_key or "", arguments.secret_key or ""
     if not access_key and environment.get("AWS_ACCESS_KEY_ID"):
         access_key, secret_key = environment["AWS_ACCESS_KEY_ID"], environment.get("AWS_SECRET_ACCESS_KEY", "")
+    if arguments.access_key and not secret_key and not sys.stdin.isatty():
+        raise UsageMistaken(f"the secret key of {access_key!r} is missing: add it as the last argument")
     if not (access_key and secret_key) and not sys.stdin.isatty():
         raise UsageMistaken("no keys: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add --anonymous")
     access_key = access_key or input("Access key: ").strip()

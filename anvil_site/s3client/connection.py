@@ -40,7 +40,7 @@ _LARGEST_DOCUMENT_BYTES: Final = 64 << 20
 _EMPTY_SHA256: Final = hashlib.sha256().hexdigest()
 _FATAL_CODES: Final = {
     "InvalidAccessKeyId": "",
-    "NoSuchBucket": " `anvil mb` makes one.",
+    "NoSuchBucket": " `anvil ls` lists the buckets, and `anvil mb` makes one.",
     "RequestTimeTooSkewed": " Set this machine's clock.",
     "SignatureDoesNotMatch": "",
 }
@@ -297,7 +297,7 @@ class Connection:
         """Name the access key and its origin if the key may be the cause. The reply to HEAD has no error code."""
         credential, source = self.endpoint.credential, self.endpoint.key_source
         if credential and source and (refused.code in _CREDENTIAL_CODES or refused.code.startswith(("401 ", "403 "))):
-            refused.args = (f"{refused} (asked with the key {credential.access_key} of {source})",)
+            refused.args = (f"{refused} (asked {self.endpoint.url} with the key {credential.access_key} of {source})",)
         return refused
 
     def _send(self, call: _Call) -> tuple[http.client.HTTPResponse, bool]:
@@ -361,7 +361,7 @@ def _refusal(reply: http.client.HTTPResponse, body: bytes) -> Refused:
         pass  # the reply to HEAD has no body, and a proxy answers in HTML
     status = reply.status if reply.status >= 300 else _STATUS_OF_LATE_ERROR.get(code, 400)
     if code in _FATAL_CODES:
-        return RefusedAlways(status, code, message + _FATAL_CODES[code])
+        return RefusedAlways(status, code, message.rstrip(".") + "." + _FATAL_CODES[code])
     if region and status < 400:
         message += f" The bucket is in the region {region!r}."
     kind = NotThere if status == 404 else Refused

@@ -85,7 +85,9 @@ def test_a_key_that_is_refused_is_named_with_its_source() -> None:
     text = "<Error><Code>InvalidAccessKeyId</Code><Message>unknown</Message></Error>"
     with store(lambda target, body: (403, text)) as host:
         asking = Connection(Endpoint(f"http://{host}", credential=Credential("a", "s"), key_source="the alias 'work'"))
-        with pytest.raises(Refused, match=r"InvalidAccessKeyId: unknown \(asked with the key a of the alias 'work'\)"):
+        with pytest.raises(
+            Refused, match=r"InvalidAccessKeyId: unknown \(asked \S+ with the key a of the alias 'work'\)"
+        ):
             asking.ask("GET", "/b")
         asking.close()
 
