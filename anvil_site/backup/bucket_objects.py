@@ -89,6 +89,8 @@ class Report:
     keys: int = 0
     left_out: int = 0
     changed: int = 0
+    behind_marker: int = 0
+    """Keys of the backup that are skipped because they have a delete marker now."""
 
     def omit(self, what: str, reason: str) -> None:
         self.left_out += 1
@@ -131,6 +133,16 @@ def totals(connection: Connection, keys: Sequence[str] | None = None) -> tuple[i
     [(key_count, versions, size)] = found.fetchall()
     connection.rollback()
     return key_count, versions, size
+
+
+def count_behind_marker(connection: Connection, bucket_id: int) -> int:
+    """Count the objects of the backup that have a delete marker now. Call it before `SORT_OUT`."""
+    query = f"""
+        SELECT count(*) FROM {VERSIONS} v JOIN {OBJECT_VERSION} o ON o.bucket_id = %s AND o.key = v.key
+        WHERE v.is_current AND NOT v.delete_marker AND o.is_current AND o.delete_marker
+        """
+    [(count,)] = connection.execute(query, [bucket_id]).fetchall()
+    return int(count)
 
 
 def next_keys(connection: Connection, after: str) -> list[str]:

@@ -13,6 +13,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from anvil_site.backup.target import BackupFailed, DamagedFile, Target, read_file, write_file
+from anvil_site.backup.time_argument import last_second_of
 
 FORMAT: Final = 1
 BACKUPS: Final = "backups"
@@ -126,7 +127,8 @@ def chosen(target: Target, asked: str | None) -> Manifest:
         raise BackupFailed(f"{target} has no backup")
     if asked is None:
         return read_manifest(target, found[-1])
-    fitting = [backup_id for backup_id in found if backup_id <= asked or backup_id.startswith(asked)]
+    latest = last_second_of(asked)
+    fitting = [backup_id for backup_id in found if instant_of(backup_id) <= latest]
     if not fitting:
         raise BackupFailed(f"{target} has no backup of {asked} or before; the oldest one is {found[0]}")
     return read_manifest(target, fitting[-1])

@@ -133,6 +133,7 @@ class BucketRestore:
         ):
             connection.execute(f"CREATE TEMPORARY TABLE {name} (LIKE {table} INCLUDING DEFAULTS)")
             load(connection, name, self._tables.columns(table), (line + b"\n" for line in text))
+        self._report.behind_marker = bucket_objects.count_behind_marker(connection, bucket_id)
         for change in SORT_OUT:
             connection.execute(change, {"bucket_id": bucket_id})
         connection.commit()

@@ -207,7 +207,7 @@ def _require_empty(urls: Mapping[str, str], aliases: Sequence[str], begun: Mappi
                 )
                 raise BackupFailed(
                     f"this cluster holds buckets or objects{other}: a backup is restored into one that is empty. Start "
-                    "a node with a new STORAGE_PATH or new databases"
+                    "a node with a new STORAGE_PATH or new databases, or restore single buckets with --bucket NAME"
                 )
 
 

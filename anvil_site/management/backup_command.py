@@ -37,7 +37,10 @@ class BackupCommand(ControlCommand):
 
 def add_backup(parser: ArgumentParser) -> None:
     parser.add_argument(
-        "backup", nargs="?", metavar="TIME", help="the newest one up to this time (20261231T235959Z); default: newest"
+        "backup",
+        nargs="?",
+        metavar="TIME",
+        help="the newest one up to this time (20261231T235959Z, or ISO 8601); default: newest",
     )
 
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import sys
+from pathlib import Path
 from typing import Any, Final
 
 from anvil_site.backup.target import BackupFailed, Target
-from anvil_site.management.backup_command import BackupCommand, target_of
+from anvil_site.management.backup_command import BackupCommand, place_of, target_of
 from control.management.output import FAILED
 
 _COLUMNS: Final = ("backup", "region", "version", "rows", "blobs", "unreadable", "server_keys", "deployment")
@@ -18,7 +19,9 @@ class Command(BackupCommand):
     def run(self, **given: Any) -> None:
         from anvil_site.backup.manifest import complete_backups
 
-        target = target_of(given["target"])
+        place, target = place_of(given["target"]), target_of(given["target"])
+        if place.is_local and not Path(place.text).is_dir():
+            raise BackupFailed(f"There is no folder {place.text!r}. Check the path, and that its drive is mounted.")
         found, rows = complete_backups(target), []
         for backup_id in found:
             try:

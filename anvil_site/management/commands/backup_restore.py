@@ -89,8 +89,19 @@ class Command(BackupCommand):
                 "keys": report.keys,
                 "made_private": report.changed,
                 "left_out": report.left_out,
+                "behind_delete_marker": report.behind_marker,
             }
         )
+        if report.behind_marker:
+            self.stderr.write(
+                f"Keys that were skipped because they have a delete marker now: {report.behind_marker:,}. Delete the "
+                "markers to get their versions back, or restore into another bucket with --into."
+            )
+        if not report.keys and not report.left_out:
+            self.stderr.write(
+                f"Nothing was restored: the backup {manifest.id} has no key that the bucket lacks. If the objects were "
+                "deleted before it was made, give an earlier TIME after the place; `anvil backup list` shows the times."
+            )
         return not report.left_out
 
     def _restore_all(self, options: Options, target: Target, manifest: Manifest, given: dict[str, Any]) -> bool:
@@ -119,7 +130,8 @@ class Command(BackupCommand):
         )
         if not request.region_only:
             self.stderr.write(
-                "Clients use the access keys of the backup; those in credentials.env of this node are gone."
+                "Clients use the access keys of the backup; those in credentials.env of this node are gone. "
+                "Replace them in that file, in aliases and in your shell with a key of the original cluster."
             )
         for line in advice(paused, options):
             self.stderr.write(printable(line))

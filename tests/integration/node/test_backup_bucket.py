@@ -132,6 +132,14 @@ def test_a_deleted_bucket_comes_back_with_its_versions(saved: Saved) -> None:
     assert "deleted" in [entry["target"] for entry in entries]
 
 
+def test_a_command_that_finds_nothing_says_why(saved: Saved) -> None:
+    saved.s3.delete_object(Bucket="locked", Key="held")
+    summary, said = saved.restore("locked")
+    assert (summary["keys"], summary["behind_delete_marker"], "an earlier TIME" in said) == (0, 1, True)
+    missing = saved.node.command("backup_list", str(saved.place / "missing"), check=False)
+    assert (missing.returncode, "There is no folder" in missing.stderr) == (1, True)
+
+
 def owner(saved: Saved) -> App:
     given = saved.node.credentials
     return app_of(

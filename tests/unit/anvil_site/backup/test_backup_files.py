@@ -93,6 +93,13 @@ def test_a_backup_is_chosen_by_its_time(target: FolderTarget, tmp_path: Path) ->
     assert chosen(target, None).id == "20260102T120000Z"
     assert chosen(target, "20260102").id == "20260102T120000Z"
     assert chosen(target, "20260102T110000Z").id == "20260102T000000Z"
+    for text in ("20260102T11", "20260102T11:59:59", "2026-01-02 00:00", "2026-01-02T12:30:00.5+01:00"):
+        assert chosen(target, text).id == "20260102T000000Z"
+    for text in ("2026", "2026-01", "2026-01-02", "2026-01-02T12Z"):
+        assert chosen(target, text).id == "20260102T120000Z"
+    for text in ("yesterday", "", "2026-13", "2026-02-30", "2026010", "20260102T25"):
+        with pytest.raises(BackupFailed, match="is not a time"):
+            chosen(target, text)
     with pytest.raises(BackupFailed, match="the oldest one is 20260101T000000Z"):
         chosen(target, "2025")
     manifest = tmp_path / "backups/20260101T000000Z/manifest.json"
