@@ -361,7 +361,8 @@ def _refusal(reply: http.client.HTTPResponse, body: bytes) -> Refused:
         pass  # the reply to HEAD has no body, and a proxy answers in HTML
     status = reply.status if reply.status >= 300 else _STATUS_OF_LATE_ERROR.get(code, 400)
     if code in _FATAL_CODES:
-        return RefusedAlways(status, code, message.rstrip(".") + "." + _FATAL_CODES[code])
+        advice = _FATAL_CODES[code]
+        return RefusedAlways(status, code, f"{message.rstrip('.')}.{advice}" if advice else message)
     if region and status < 400:
         message += f" The bucket is in the region {region!r}."
     kind = NotThere if status == 404 else Refused
