@@ -53,4 +53,5 @@ class ReplicateBucket:
             waiting = await self._rows.keys_that_wait(bucket.id, covered, replication.since)
             following = bucket_task(bucket.id, keys[-1], int(payload["keys"]) + len(waiting))
             tasks = [key_task(bucket.id, key, priority=_BEHIND_NEW_ONES) for key in waiting]
+            await self._queue.end_waits(Kind.REPLICATE_OBJECT, [task.key for task in tasks if task.key])
             await self._queue.enqueue([*tasks, following])

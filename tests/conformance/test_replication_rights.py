@@ -5,13 +5,17 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+import psycopg
 import pytest
 
+from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
+from dataplane.metadata.database.tables import TASK
 from tests.support.bucket_policies import hold_policy, statement
 from tests.support.identities import allow, document, new_user, settles
 from tests.support.remotes import Remote
 from tests.support.requests.replication import is_public, replicate, rule, status, wait_for, with_markers
 from tests.support.s3_node import S3Node
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -168,3 +172,18 @@ def test_a_rule_is_no_way_around_a_deny_or_to_other_objects(
     assert not is_public(s3, copies, "taken")
     metadata = [s3.head_object(Bucket=copies, Key=key)["Metadata"] for key in ("spy", "link")]
     assert metadata == [{"anvil-inert-anvil-link": "secret"}, {"anvil-link": "read-only"}]
+
+
+def test_start_does_not_wait_for_the_next_retry(s3_node: S3Node, s3: Any, versioned: str, target: str) -> None:
+    replicate(s3, versioned, rule(target))
+    s3.put_bucket_versioning(Bucket=target, VersioningConfiguration={"Status": "Suspended"})
+    s3.put_object(Bucket=versioned, Key=versioned)
+    wait_for(s3, versioned, "FAILED", versioned)
+    socket_dir = running_socket_dir(s3_node.process.storage[0] / "postgres")
+    assert socket_dir is not None
+    postpone = f"UPDATE {TASK} SET due = now() + interval '1 day' WHERE key LIKE %s AND holder IS NULL"
+    with psycopg.connect(socket_url(socket_dir, REGIONAL_DATABASE), autocommit=True) as database:
+        wait_until(lambda: database.execute(postpone, [f"%/{versioned}"]).rowcount, "the task waits for its retry")
+    s3.put_bucket_versioning(Bucket=target, VersioningConfiguration=ENABLED)
+    s3_node.manage("replication_start", "--bucket", versioned)
+    wait_for(s3, versioned, "COMPLETED", versioned)

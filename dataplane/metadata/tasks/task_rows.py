@@ -127,6 +127,18 @@ GIVE_BACK = statement(
     """
 )
 
+END_WAITS = statement(
+    f"""
+    UPDATE {TASK} SET due = clock_timestamp()
+    WHERE id IN (
+        SELECT id FROM {TASK}
+        WHERE kind = %(kind)s::text AND key = ANY (%(keys)s::text[]) AND key IS NOT NULL AND NOT dead
+            AND holder IS NULL AND due > now()
+        FOR UPDATE SKIP LOCKED
+    )
+    """
+)
+
 COUNTS = statement(
     f"""
     SELECT kind,
@@ -174,6 +186,11 @@ class TaskRows:
         """All or none. In a transaction of somebody else: `task_enqueue.enqueue`, or its SQL."""
         if items:
             await self._pool.transaction(lambda connection: enqueue(connection, items), what="tasks")
+
+    async def end_waits(self, kind: str, keys: Sequence[str]) -> None:
+        """Make these tasks due now if they are waiting for a retry. Enqueuing them again does not do that."""
+        if keys:
+            await self._pool.execute(END_WAITS, {"kind": kind, "keys": TextArray(list(keys))})
 
     async def claim(
         self, kind: str, limit: int, lease_seconds: float, settle_seconds: float = 0.0, total: int | None = None
