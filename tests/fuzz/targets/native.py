@@ -137,7 +137,7 @@ def run_link(data: bytes) -> None:
     text = data.decode("utf-8", "replace")
     link = ObjectVersion(1, "link", "", 0, "", NOW, user_metadata={LINK: text})
     try:
-        key, _ = target_name("photos", link)
+        key, _ = target_name("photos", link.key, link.user_metadata)
     except BrokenLink:
         return
     assert key
