@@ -24,8 +24,9 @@ from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 Connection = psycopg.Connection[Any]
 
 _ATTEMPTS: Final = 30
-_LOCK_TIMEOUT: Final = "1s"
-"""So long may changes wait behind us while we wait for one that has begun."""
+_LOCK_TIMEOUT: Final = "400ms"
+"""The time for locking all tables. A request that writes two of them can deadlock with the backup, so the backup must
+give way before PostgreSQL's `deadlock_timeout` of one second makes the request fail."""
 _PAUSE_SECONDS: Final = 0.5
 
 
@@ -80,10 +81,10 @@ def _hold_still(connection: Connection, tables: Sequence[str]) -> None:
     names = sql.SQL(", ").join(map(sql.Identifier, tables))
     for _ in range(_ATTEMPTS):
         try:
-            connection.execute(f"SET LOCAL lock_timeout = '{_LOCK_TIMEOUT}'")
+            connection.execute(f"SET LOCAL statement_timeout = '{_LOCK_TIMEOUT}'")
             connection.execute(sql.SQL("LOCK TABLE {} IN SHARE MODE").format(names))
             return
-        except (psycopg.errors.LockNotAvailable, psycopg.errors.DeadlockDetected):
+        except (psycopg.errors.QueryCanceled, psycopg.errors.LockNotAvailable, psycopg.errors.DeadlockDetected):
             connection.rollback()
             time.sleep(_PAUSE_SECONDS)
     raise BackupFailed(
