@@ -9,10 +9,13 @@ from datetime import UTC, datetime
 from typing import Any
 
 from dataplane import metrics, tracing
+from dataplane.errors import DomainError
 from dataplane.metric_values import counting, observing
 from dataplane.traffic import Traffic
 from s3gateway.authorization.context import RequestContext
+from s3gateway.error_map import to_s3_error
 from s3gateway.http.client_address import Network, origin_of
+from s3gateway.http.errors import S3Error
 from s3gateway.http.request import Header, header_text
 
 Count = Callable[[float], None]
@@ -40,6 +43,11 @@ class Outcome:
         self.sent_bytes = 0
         self.first_byte_at = 0.0
         self.reply_headers: Sequence[Header] = ()
+
+    def fail(self, error: DomainError | S3Error) -> None:
+        """Record the status and the code that an S3 client would get for the error."""
+        failure = to_s3_error(error) if isinstance(error, DomainError) else error
+        self.code, self.error_code = str(failure.status), failure.code
 
     def first_byte(self) -> None:
         self.first_byte_at = time.monotonic()

@@ -33,10 +33,9 @@ from anvil_site.configuration.options import Options
 from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import REGIONAL_ALIAS
 from anvil_site.databases.in_thread import in_thread
-from anvil_site.node.engine import Engine
+from anvil_site.node.engine import Engine, buckets_in, write_settings
 from anvil_site.node.processes.running_node import RunningNode
 from control.directory import load_bucket
-from control.models import Bucket
 from control.services import audit
 from dataplane.contracts import BlobRecord, BucketRecord
 from dataplane.crypto.envelope import Envelope
@@ -54,7 +53,6 @@ from dataplane.metadata.journal.usage_rows import UsageRows
 from dataplane.metadata.models import PersonalDbGroupRow, TextIndexRow
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.coded_content import write_content
-from dataplane.shards.placing import WriteSettings
 from dataplane.usage.quotas import QuotaKeeper
 
 _ATTEMPTS: Final = 5
@@ -89,7 +87,7 @@ class BucketRestore:
         self._tables = SavedTables(target, manifest, Envelope(KeyRing(*options.secret_keys)))
         self._progress = progress
         self._report = report
-        self._settings = WriteSettings(segment_bytes=options.segment_bytes, floor_profile=options.min_profile)
+        self._settings = write_settings(options)
 
     async def run(self, request: BucketRequest) -> None:
         """Restore the keys that the destination lacks. Raise `BackupFailed`, `ShardFailure`, `DomainError`."""
@@ -101,7 +99,7 @@ class BucketRestore:
             for notice in await in_thread(doubtful_grants, connection, self._tables, saved, bucket.id):
                 self._report.say(notice)
             async with all_stores(self._options, self._node) as engine:
-                quotas = QuotaKeeper(UsageRows(engine.metadata.pool), lambda tenant: in_thread(_bucket_ids, tenant))
+                quotas = QuotaKeeper(UsageRows(engine.metadata.pool), buckets_in(self._options.region))
                 _, versions, size = await asyncio.to_thread(bucket_objects.totals, connection)
                 try:
                     async with quotas.room(bucket, objects=versions, size=size) as room:
@@ -196,10 +194,6 @@ class BucketRestore:
         had_index = bool(list(self._tables.lines(TEXT_INDEX, bucket_id=str(saved.id))))
         if had_index and not TextIndexRow.objects.filter(bucket_id=bucket.id).exists():
             self._report.say("The bucket had a text index. Create it again with `anvil index create`.")
-
-
-def _bucket_ids(tenant_id: int) -> list[int]:
-    return list(Bucket.objects.filter(tenant_id=tenant_id).values_list("pk", flat=True))
 
 
 def _require_session(connection: Connection) -> None:

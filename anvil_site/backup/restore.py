@@ -38,7 +38,7 @@ from anvil_site.databases.in_thread import in_thread
 from anvil_site.databases.migration_state import expected_migrations
 from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.cluster.membership_feed import feed_path, look
-from anvil_site.node.engine import Engine, open_engine
+from anvil_site.node.engine import Engine, open_engine, write_settings
 from anvil_site.node.processes.running_node import RunningNode
 from control.deployment import installed
 from control.models import AuditEntry, BackupSchedule, Bucket
@@ -55,7 +55,6 @@ from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.metadata.vectors.item_rows import VectorsUnavailable
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.coded_content import write_content
-from dataplane.shards.placing import WriteSettings
 
 _POOL_SIZE: Final = 2
 _LOOK_SECONDS: Final = 10.0
@@ -240,7 +239,7 @@ class _Restore:
         self._unreadable = set(manifest.unreadable)
         self._envelope = Envelope(KeyRing(*options.secret_keys))
         self._urls = urls_by_alias(options)
-        self._settings = WriteSettings(segment_bytes=options.segment_bytes, floor_profile=options.min_profile)
+        self._settings = write_settings(options)
 
     def require_possible(self, aliases: Sequence[str]) -> None:
         self._require_no_client_data()

@@ -87,7 +87,7 @@ async def open_engine(
     writer = ShardWriter(
         transport,
         envelope if options.encrypt_at_rest else None,
-        WriteSettings(segment_bytes=options.segment_bytes, floor_profile=options.min_profile),
+        write_settings(options),
     )
     objects = ObjectStore(
         metadata,
@@ -105,7 +105,7 @@ async def open_engine(
             class_profiles=dict(options.storage_class_profiles),
         ),
         require_room=room_for_rows(own_stores, _beside_database(options, node)),
-        quotas=QuotaKeeper(UsageRows(metadata.pool), buckets_of or _buckets_in(options.region)),
+        quotas=QuotaKeeper(UsageRows(metadata.pool), buckets_of or buckets_in(options.region)),
     )
     try:
         await metadata.open()
@@ -126,7 +126,13 @@ async def open_engine(
         await metadata.close()
 
 
-def _buckets_in(region: str) -> BucketsOf:
+def write_settings(options: Options) -> WriteSettings:
+    return WriteSettings(segment_bytes=options.segment_bytes, floor_profile=options.min_profile)
+
+
+def buckets_in(region: str) -> BucketsOf:
+    """Return the lookup of a tenant's buckets for a process that has no directory."""
+
     async def buckets_of(tenant_id: int) -> Sequence[int]:
         return await in_thread(bucket_ids_of, tenant_id, region)
 

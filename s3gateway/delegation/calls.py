@@ -18,7 +18,6 @@ from s3gateway.admission.inflight import Flights
 from s3gateway.auth.authenticate import IN_HEADER
 from s3gateway.auth.payload import EMPTY_SHA256
 from s3gateway.authorization.context import RequestContext
-from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request, Signature
 from s3gateway.http.response import Response
@@ -60,8 +59,7 @@ class DelegatedCalls:
             await call.authorization.learn_rules(bucket)
             yield call
         except (DomainError, S3Error) as error:
-            failure = to_s3_error(error) if isinstance(error, DomainError) else error
-            outcome.code, outcome.error_code = str(failure.status), failure.code
+            outcome.fail(error)
             if self.services.access_logs is not None:
                 self.services.access_logs.note(call.context, outcome, 0)
             if isinstance(error, DomainError):

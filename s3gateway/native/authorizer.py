@@ -24,7 +24,6 @@ from s3gateway.accounting import Outcome
 from s3gateway.admission.inflight import Ending, Flight, Flights
 from s3gateway.authorization.condition_values import request_values
 from s3gateway.authorization.context import RequestContext
-from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
@@ -68,8 +67,7 @@ class NativeAuthorizer:
                     raise S3Error("AccessDenied")
             outcome.code = "200"
         except DomainError as error:
-            failure = to_s3_error(error)
-            outcome.code, outcome.error_code = str(failure.status), failure.code
+            outcome.fail(error)
             raise
         finally:
             if wanted.logged_as and outcome.code and self.access_logs is not None:
@@ -191,8 +189,7 @@ class _Admission:
         outcome.code = "200" if error is None else "500"
         try:
             if isinstance(error, DomainError):
-                failure = to_s3_error(error)
-                outcome.code, outcome.error_code = str(failure.status), failure.code
+                outcome.fail(error)
             elif isinstance(error, asyncio.CancelledError):
                 outcome.code = "499"
                 if flight.ending is not None and flight.ending is not Ending.CLIENT_GONE:

@@ -46,10 +46,8 @@ async def sealed(
 ) -> ObjectAttributes:
     """The attributes of a new object, with the seal that its request or its bucket asks for.
 
-    `source`: what it is a copy of.
+    Call it only if `asks_for_seal` is true. `source` is the version that the object is a copy of.
     """
-    if not asks_for_seal(headers, call.bucket):
-        return attributes
     default = await _default_of(call)
     like = None if source is None else source.seal
     asked = server_side_algorithm(headers)
