@@ -1,6 +1,6 @@
 """The content of a blob as a file: its id (16 bytes), the content, and the SHA-256 of both (32 bytes).
 
-Blobs never change, so a file is written again only if it is damaged. Must not know: rows, which blobs.
+Blobs never change, so a file is written again only if it is damaged. The caller chooses the blobs.
 """
 
 from __future__ import annotations

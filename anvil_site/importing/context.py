@@ -1,4 +1,4 @@
-"""What all steps of the import of one bucket share."""
+"""The options and the state that all steps of one bucket's import share."""
 
 from __future__ import annotations
 

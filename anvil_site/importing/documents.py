@@ -37,7 +37,7 @@ def read_text(store: Store, path: str, name: str, query: Mapping[str, str] | Non
 
 
 def read_xml(store: Store, path: str, name: str, query: Mapping[str, str] | None = None) -> Element | None:
-    """As `read_text`, without namespaces. Some stores send a document without values instead of a 404."""
+    """Return a setting as XML without namespaces. Some stores send an empty document instead of a 404."""
     text = read_text(store, path, name, query)
     root = None if text is None else parse(text)
     if root is None or not "".join(root.itertext()).strip():

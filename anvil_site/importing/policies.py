@@ -73,10 +73,10 @@ def translate_policy(text: str | None) -> Policy:
         if statement.get("Effect") != "Allow":
             policy.statements.append(statement)
         elif statement.get("Principal") not in _EVERYONE or _depends_on_identity(statement):
-            policy.left_out.append(f"{name} allows identities of the source; grant access anew")
+            policy.left_out.append(f"{name} allows identities of the source; grant access again")
         elif has_exemptions:
             policy.left_out.append(
-                f"{name} is limited by a Deny that names identities of the source; grant access anew"
+                f"{name} is limited by a Deny that names identities of the source; grant access again"
             )
         else:
             policy.statements.append(statement)

@@ -46,9 +46,9 @@ _WITHOUT_OPERATION: Final = {
 @dataclass(frozen=True, slots=True)
 class S3Action:
     name: str
-    """As policies spell it."""
+    """The name of the action in policies, such as `s3:GetObject`."""
     right: str
-    """As grants name it."""
+    """The name of the matching right in grants, such as `object:read`."""
     operation: Operation | None = None
     """None if no operation has it as its own action."""
     names_version: bool = False
