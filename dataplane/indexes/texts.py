@@ -6,10 +6,13 @@ Must not know: where documents are, what becomes of their texts.
 from __future__ import annotations
 
 import codecs
+import enum
 import json
 import mimetypes
 import re
 from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
 from functools import lru_cache
 from html import unescape
 from itertools import chain
@@ -17,6 +20,8 @@ from typing import Any, Final
 
 MAX_BYTES: Final = 1 << 20
 """Of a document. What follows is not searched."""
+MAX_TEXT_BYTES: Final = 16 << 20
+"""The most text that is indexed for one document, measured in UTF-8."""
 
 _JSON: Final = re.compile(r"application/(.*\+)?json")
 _MARKUP: Final = re.compile(r"text/html|(application|text)/(.*\+)?xml")
@@ -30,6 +35,44 @@ _CHARACTER_SETS: Final = re.compile(
     r"utf-?(8|16)(-sig)?|us-ascii|(iso-8859|windows|koi8|euc|shift|gb|big)[\w-]*|latin-?1|cp\d+", re.IGNORECASE
 )
 _MORE_TYPES: Final = {".md": "text/markdown", ".log": "text/plain", ".yml": "text/yaml", ".yaml": "text/yaml"}
+
+
+class Reason(enum.StrEnum):
+    """Why an object has no searchable text, or not all of it. The values are stored and shown to users."""
+
+    BINARY = "binary"
+    PICTURE = "picture"
+    EMPTY = "empty"
+    INCOMPLETE = "incomplete"
+    """Part of the text is indexed."""
+    ENCRYPTED = "encrypted"
+    DAMAGED = "damaged"
+    SCANNED = "scanned"
+    TOO_LARGE = "too-large"
+    UNSUPPORTED = "unsupported"
+    NOT_CONFIGURED = "not-configured"
+    UNREADABLE = "unreadable"
+    """The store failed to read the object. Another attempt may succeed."""
+
+    @property
+    def is_failure(self) -> bool:
+        """Return whether the object probably has text that a search misses."""
+        return self not in EXPECTED_REASONS
+
+
+EXPECTED_REASONS: Final = frozenset((Reason.BINARY, Reason.PICTURE, Reason.EMPTY))
+
+
+@dataclass(frozen=True, slots=True)
+class ObjectText:
+    """The text of an object. `reason` and the sentence in `detail` are set if some or all of it is missing."""
+
+    key: str
+    written: datetime
+    bucket_id: int
+    text: str = ""
+    reason: Reason | None = None
+    detail: str = ""
 
 
 class NoText(Exception):

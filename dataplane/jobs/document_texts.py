@@ -11,7 +11,7 @@ from dataplane.contracts import ObjectVersion
 from dataplane.errors import DomainError, MetadataUnavailable
 from dataplane.indexes.analysis import vector
 from dataplane.indexes.file_kinds import HEAD_BYTES, FileKind, Promise, kind_of_file, kind_of_text, promise_of
-from dataplane.indexes.texts import MAX_BYTES, NoText, kind_of, text_of
+from dataplane.indexes.texts import MAX_BYTES, NoText, ObjectText, Reason, kind_of, text_of
 from dataplane.metadata.indexes.document_rows import UNREADABLE, Document
 from dataplane.objects.reader import ObjectReader
 
@@ -47,6 +47,23 @@ class DocumentTexts:
         self._files = files
         self._places = asyncio.Semaphore(AT_ONCE)
         self._turn = asyncio.Lock()
+
+    async def batches(self, versions: Sequence[ObjectVersion]) -> AsyncGenerator[list[ObjectText], None]:
+        """Yield one text for each version, in any order."""
+        texts = []
+        for version, found in zip(versions, await self.each(versions), strict=True):
+            text, reason, detail = "", Reason.BINARY, "it is not a text file or a document"
+            if found is not None and found.failure is not None:
+                detail = found.failure
+                reason = Reason.UNREADABLE if detail.startswith(UNREADABLE) else Reason.UNSUPPORTED
+            elif found is not None:
+                text, detail = found.body or "", ""
+            texts.append(
+                ObjectText(
+                    version.key, version.last_modified, version.bucket_id, text, reason if detail else None, detail
+                )
+            )
+        yield texts
 
     async def each(self, versions: Sequence[ObjectVersion]) -> list[Document | None]:
         """In their order; None is no document."""
