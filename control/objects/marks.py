@@ -7,7 +7,7 @@ from itertools import groupby
 from operator import itemgetter
 from typing import NamedTuple
 
-from dataplane.indexes.analysis import WORD, fold
+from dataplane.indexes.analysis_v1 import WORD, fold
 
 
 class Part(NamedTuple):

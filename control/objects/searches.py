@@ -11,7 +11,7 @@ from typing import Any, Final
 from control.objects.client import BucketObjects, StoreRefusal
 from control.objects.marks import Part, marked
 from control.objects.typed_search import TypedSearch, pieces
-from dataplane.indexes.text_query import MAX_TERMS
+from dataplane.indexes.query_tree import MAX_TERMS
 
 _INDEX: Final = [("searchIndex", "")]
 _NONE: Final = "NoSuchConfiguration"

@@ -1,6 +1,6 @@
 """What people type into the console's search box, as a query of the store. Pure.
 
-late invoice -draft "past due" pay*      words of the text, as `dataplane/indexes/text_query.py` has them
+late invoice -draft "past due" pay*      words of the text, as `dataplane/indexes/query_tree.py` has them
 team:blue pages>10 -team:red             tags and metadata, and what is known of every object
 size>1mb modified:2026-01 *.pdf          sizes with units, whole days, months and years, endings of names
 """

@@ -1,34 +1,24 @@
-"""What people type into a search: `late invoice -draft "past due" pay*`, for the database and for snippets. Pure.
-
-All words must occur, or one is enough; in quotes they follow each other; a word behind a minus must not occur, and one
-with a star is the beginning of a word.
-"""
+"""A parsed text query: its tree, and its form for index generations that use version 1 of the analysis. Pure."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
-from dataplane.errors import InvalidArgument
-from dataplane.indexes.analysis import WORD, Word, fold, words
+from dataplane.indexes.analysis_v1 import WORD, fold, words
+from dataplane.indexes.query_tree import QueryTree, QueryWord, Term, parse_tree
 
-MAX_CHARACTERS: Final = 1_024
-MAX_TERMS: Final = 32
-MAX_ANY: Final = 64
-"""The same, where one of them is enough: people ask whole sentences."""
 SNIPPET: Final = 240
 """Characters."""
 _BEFORE: Final = 60
 """Of them that many stand before the first word that was found."""
 
-_DISTANCE: Final = re.compile(r"<\d+>")
-_TERM: Final = re.compile(r'(?P<minus>-?)(?:"(?P<phrase>[^"]*)(?:"|$)|(?P<word>[^\s"]+))')
-
 
 @dataclass(frozen=True, slots=True)
 class TextQuery:
+    tree: QueryTree
+    """The query in the current analysis. All other fields use version 1."""
     condition: str
     """As PostgreSQL's tsquery; nothing of it comes from the text but letters, digits and marks."""
     anywhere: str
@@ -66,48 +56,35 @@ class TextQuery:
 
 
 def parse_text(text: str, *, any_word: bool = False) -> TextQuery:
-    """`any_word`: one of the words is enough. Raises `InvalidArgument`."""
-    if len(text) > MAX_CHARACTERS:
-        raise InvalidArgument("text", f"{text[:32]}...", f"it can have {MAX_CHARACTERS} characters")
-    wanted: list[str] = []
-    unwanted: list[str] = []
-    beginnings: list[str] = []
-    for term in _TERM.finditer(fold(text)):
-        piece = term["phrase"] if term["word"] is None else term["word"]
-        found = list(words(piece))
-        if not found:
-            continue
-        (unwanted if term["minus"] else wanted).append(_phrase(found, open_end=piece.endswith("*")))
-        if not term["minus"]:
-            beginnings.append(found[0].text)
-    if not wanted:
-        raise InvalidArgument("text", text[:64], "it must have a word that is to be found")
-    most = MAX_ANY if any_word else MAX_TERMS
+    """Parse a query. With `any_word`, one matching term is enough. Raises `InvalidArgument`."""
+    tree = parse_tree(text, any_word=any_word)
+    groups = [_in_version_1(group) for group in tree.required]
+    terms = [term for group in groups for term in group]
+    without = "".join(f" & !{term.tsquery()}" for term in _in_version_1(tree.excluded))
+    condition = " & ".join(_either([term.tsquery() for term in group]) for group in groups)
+    anywhere = " & ".join(_either([term.tsquery(anywhere=True) for term in group]) for group in groups)
+    beginnings = tuple(term.words[0].text for term in terms)
     if any_word:
-        once = dict(zip(wanted, beginnings, strict=True))
-        wanted, beginnings = [*once], [*once.values()]
-    if len(wanted) + len(unwanted) > most:
-        raise InvalidArgument("text", f"{text[:32]}...", f"at most {most} words and phrases are searched at once")
-    without = "".join(f" & !{each}" for each in unwanted)
-    anywhere = _DISTANCE.sub("&", " & ".join(wanted))
-    if any_word:
-        return TextQuery(f"({' | '.join(wanted)}){without}", anywhere, tuple(beginnings), tuple(wanted), without)
-    return TextQuery(" & ".join(wanted) + without, anywhere, tuple(beginnings))
+        return TextQuery(tree, condition + without, anywhere, beginnings, tuple(map(Term.tsquery, terms)), without)
+    return TextQuery(tree, condition + without, anywhere, beginnings)
 
 
-def plain_text(text: str) -> str:
-    """What is looked for, without the marks and what must not occur."""
-    wanted = (term for term in _TERM.finditer(text) if not term["minus"])
-    return " ".join((term["phrase"] or term["word"] or "").removesuffix("*") for term in wanted)
+def _either(alternatives: list[str]) -> str:
+    return alternatives[0] if len(alternatives) == 1 else f"({' | '.join(alternatives)})"
 
 
-def _phrase(found: list[Word], *, open_end: bool) -> str:
-    """The last character of a run is a word of its own in documents, but pairs of the run say as much."""
-    kept = [word for word in found if not word.alone]
-    parts = []
-    for place, word in enumerate(kept):
-        is_single = WORD.fullmatch(word.text)["dense"] is not None and len(word.text) == 1  # type: ignore[index]
-        ending = ":*" if is_single or (open_end and place == len(kept) - 1) else ""
-        distance = f" <{word.position - kept[place - 1].position}> " if place else ""
-        parts.append(f"{distance}'{word.text}'{ending}")
-    return f"({''.join(parts)})"
+def _in_version_1(terms: Iterable[Term]) -> list[Term]:
+    """Analyse the terms again with version 1. A term in which it finds no word keeps its words."""
+    return [replace(term, words=_words_in_version_1(term.typed) or term.words) for term in terms]
+
+
+def _words_in_version_1(typed: str) -> tuple[QueryWord, ...]:
+    folded = fold(typed)
+    kept = [word for word in words(folded) if not word.alone]
+    found = []
+    for word in kept:
+        match = WORD.match(word.text)
+        dense = match is not None and match["dense"] is not None
+        prefix = (dense and len(word.text) == 1) or (word is kept[-1] and folded.endswith("*"))
+        found.append(QueryWord(word.text, word.text, word.position - kept[0].position, prefix, dense))
+    return tuple(found)

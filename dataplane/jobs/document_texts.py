@@ -9,7 +9,7 @@ from typing import Final, Protocol
 
 from dataplane.contracts import ObjectVersion
 from dataplane.errors import DomainError, MetadataUnavailable
-from dataplane.indexes.analysis import vector
+from dataplane.indexes.analysis_v1 import vector
 from dataplane.indexes.file_kinds import HEAD_BYTES, FileKind, Promise, kind_of_file, kind_of_text, promise_of
 from dataplane.indexes.texts import MAX_BYTES, NoText, ObjectText, Reason, kind_of, text_of
 from dataplane.metadata.indexes.document_rows import UNREADABLE, Document

@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final, TypeAlias
 
 from dataplane.errors import InvalidArgument
-from dataplane.indexes.analysis import MAX_POSITION
+from dataplane.indexes.analysis_v1 import MAX_POSITION
 from dataplane.metadata.indexes.document_labels import labels_of
 
 Clause: TypeAlias = dict[str, Any]

@@ -9,7 +9,8 @@ from typing import Any, Final
 from dataplane.errors import InvalidArgument
 from dataplane.indexes.filters import EVERYTHING, Filter, fields_of, parse_filter
 from dataplane.indexes.object_fields import asks_for_tags
-from dataplane.indexes.text_query import TextQuery, parse_text, plain_text
+from dataplane.indexes.query_tree import parse_tree
+from dataplane.indexes.text_query import TextQuery, parse_text
 
 MAX_HITS: Final = 1_000
 """Of a page."""
@@ -110,7 +111,7 @@ def _meaning(said: Mapping[str, Any]) -> str:
             "semantic", "true", "it is about the meaning of `text`, and `near` about that of a vector"
         )
     _require_one_page(said, "semantic")
-    return plain_text(said["text"])
+    return parse_tree(said["text"], any_word=said["any_word"]).plain_text
 
 
 def _require_one_page(said: Mapping[str, Any], kind: str) -> None:

@@ -15,7 +15,7 @@ import pytest
 
 from dataplane.access.policy.scope import KeyScope
 from dataplane.contracts import BucketRecord, ObjectAttributes, ObjectVersion
-from dataplane.indexes.analysis import vector
+from dataplane.indexes.analysis_v1 import vector
 from dataplane.indexes.definition import IndexDefinition
 from dataplane.indexes.field_values import FieldKind
 from dataplane.metadata.indexes.document_rows import Document, write_documents

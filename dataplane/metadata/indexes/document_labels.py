@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from dataplane.indexes.analysis import quoted
+from dataplane.indexes.analysis_v1 import quoted
 from dataplane.metadata.listings.key_ranges import KeyRange, Ranges
 
 LABELLED_FOLDERS: Final = 3

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from dataplane.contracts import ObjectVersion
-from dataplane.indexes.analysis import quoted
+from dataplane.indexes.analysis_v1 import quoted
 from dataplane.metadata.database.arrays import TextArray, TimeArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import INDEX_DOCUMENT, OBJECT_VERSION, statement

@@ -15,8 +15,8 @@ from pathlib import Path
 from statistics import mean
 from typing import Final
 
-from dataplane.indexes.analysis import fold, words
-from dataplane.indexes.text_query import MAX_TERMS
+from dataplane.indexes.analysis_v1 import fold, words
+from dataplane.indexes.query_tree import MAX_TERMS
 from tests.performance.bench.started import target_of
 from tests.performance.bench.target import Target
 from tests.performance.relevance.cranfield import SOURCE, Collection, fetched

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dataplane.errors import InvalidArgument
-from dataplane.indexes.analysis import fold, vector, words
+from dataplane.indexes.analysis_v1 import fold, vector, words
 from dataplane.indexes.text_query import SNIPPET, parse_text
 
 

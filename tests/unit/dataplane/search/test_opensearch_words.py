@@ -12,10 +12,11 @@ from typing import Any
 import pytest
 
 from dataplane.errors import IndexNotReady, InvalidArgument
-from dataplane.indexes.analysis import MAX_POSITION, MAX_POSITIONS, vector
+from dataplane.indexes.analysis_v1 import MAX_POSITION, MAX_POSITIONS, vector
 from dataplane.indexes.definition import IndexDefinition
 from dataplane.indexes.filters import EVERYTHING
-from dataplane.indexes.text_query import MAX_ANY, MAX_TERMS, parse_text
+from dataplane.indexes.query_tree import MAX_ANY, MAX_TERMS
+from dataplane.indexes.text_query import parse_text
 from dataplane.metadata.indexes.document_rows import MARKED, Document
 from dataplane.metadata.indexes.document_search import BOUNDS, Bounds, Matches
 from dataplane.metadata.indexes.index_rows import REMAINS, TextIndex
