@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from setuptools import Extension, find_packages, setup
+from setuptools import Extension, find_namespace_packages, find_packages, setup
 
-OWN = ("anvil_site", "control", "dataplane", "gossip", "s3gateway")
+OWN = ("anvil", "anvil_site", "control", "dataplane", "gossip", "s3gateway")
 LAUNCHER = "anvil_site.launcher"
+SHARED = "anvil.personaldb"
+"""The part of the client's distribution that the server uses too."""
 
 found = find_packages(include=[pattern for name in OWN for pattern in (name, f"{name}.*")], exclude=[LAUNCHER])
+found += find_namespace_packages("client", include=[SHARED, f"{SHARED}.*"], exclude=["*.__pycache__"])
 # Without a C compiler they are left out, and larger objects take more processor time.
 native = [
     Extension(
@@ -25,6 +28,10 @@ setup(
     ext_modules=native,
     options={"bdist_wheel": {"py_limited_api": "cp311"}},
     packages=["anvil_store", *(f"anvil_store.{name}" for name in found)],
-    package_dir={"anvil_store": LAUNCHER.replace(".", "/"), **{f"anvil_store.{name}": name for name in OWN}},
+    package_dir={
+        "anvil_store": LAUNCHER.replace(".", "/"),
+        f"anvil_store.{SHARED}": "client/" + SHARED.replace(".", "/"),
+        **{f"anvil_store.{name}": name for name in OWN},
+    },
     package_data={"": ["py.typed", "*.proto", "*.c", "templates/**/*", "static/**/*"]},
 )

@@ -9,19 +9,20 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
-from anvil_site.personaldb.agreed import AgreedCopy, beside
-from anvil_site.personaldb.group import Group
-from anvil_site.personaldb.merge import Conflict, Policy
-from anvil_site.personaldb.restore import Moment
-from anvil_site.personaldb.sync import Report, SharedFile
-from anvil_site.personaldb.verify import verify
+from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.merge import Conflict, Policy
+from anvil.personaldb.engine.restore import Moment
+from anvil.personaldb.engine.sync import Report, SharedFile
+from anvil.personaldb.engine.verify import verify
+from anvil.personaldb.format.entries import Kind, read_statement
+from anvil.personaldb.format.tables import changes_in
+from anvil.personaldb.format.values import RawText
+from anvil_site.personaldb.http_group import HttpGroup
 from anvil_site.s3client.failures import CommandFailed, UsageMistaken
 from anvil_site.s3client.names import shown
 from anvil_site.s3client.output import readable_size
 from anvil_site.s3client.session import Session
-from dataplane.personaldb.entries import Kind, read_statement
-from dataplane.personaldb.tables import changes_in
-from dataplane.personaldb.values import RawText
 
 DAMAGED = 1
 
@@ -29,6 +30,13 @@ _PROJECTING_SECONDS: Final = 120
 
 
 def run(session: Session, arguments: Namespace) -> int | None:
+    try:
+        return _run(session, arguments)
+    except SyncError as error:
+        raise CommandFailed(str(error)) from error
+
+
+def _run(session: Session, arguments: Namespace) -> int | None:
     path = Path(arguments.file)
     if arguments.verb in ("log", "verify", "repair", "restore") and not beside(path).exists():
         raise CommandFailed(f"{path} belongs to no group: there is no {beside(path)}")
@@ -54,7 +62,7 @@ def run(session: Session, arguments: Namespace) -> int | None:
     return None
 
 
-def _project(session: Session, group: Group, definition: str) -> None:
+def _project(session: Session, group: HttpGroup, definition: str) -> None:
     told, bucket = group.projections(None), group.name.partition("/")[0]
     if definition:
         former, told = told["projections"], _define(group, Path(definition).read_bytes())
@@ -75,7 +83,7 @@ def _project(session: Session, group: Group, definition: str) -> None:
         raise CommandFailed(f"the definition is stored, but the node has written no file in {_PROJECTING_SECONDS} s")
 
 
-def _define(group: Group, definition: bytes) -> dict[str, Any]:
+def _define(group: HttpGroup, definition: bytes) -> dict[str, Any]:
     """Replace the projections, and return their state once the node has written or refused them."""
     told, deadline = group.projections(definition), time.monotonic() + _PROJECTING_SECONDS
     while told["projections"] and not (told["index"] or told["fault"]) and time.monotonic() < deadline:
@@ -84,7 +92,7 @@ def _define(group: Group, definition: bytes) -> dict[str, Any]:
     return told
 
 
-def _repair(session: Session, path: Path, group: Group) -> None:
+def _repair(session: Session, path: Path, group: HttpGroup) -> None:
     result = SharedFile(path, group).repair()
     for conflict in result.conflicts:
         session.output.result(_line(conflict), conflict=_fields(conflict))
@@ -122,28 +130,28 @@ def _moment(text: str) -> Moment:
 
 def _watch(session: Session, path: Path, file: SharedFile, policy: Policy) -> None:
     for told in file.watch(policy):
-        if isinstance(told, CommandFailed):
+        if isinstance(told, SyncError):
             session.output.notice(str(told))
         elif told.received or told.sent_bytes:
             _report(session, path, told)
             sys.stdout.flush()
 
 
-def _group_of(session: Session, path: Path, arguments: Namespace) -> Group:
+def _group_of(session: Session, path: Path, arguments: Namespace) -> HttpGroup:
     if arguments.group:
         return _group(session, arguments.group)
     if not beside(path).exists():
         raise UsageMistaken(f"{path} belongs to no group yet: name one, as --group BUCKET/GROUP")
-    agreed = AgreedCopy(beside(path))
+    agreed = BaseCopy(beside(path))
     name = agreed.name
     agreed.close()
     return _group(session, name)
 
 
-def _group(session: Session, text: str) -> Group:
+def _group(session: Session, text: str) -> HttpGroup:
     """`BUCKET/GROUP`, or `ALIAS:BUCKET/GROUP`."""
     found = session.object_named(text if ":" in text else f"s3://{text}")
-    return Group(session.store(found).connection, str(found.place))
+    return HttpGroup(session.store(found).connection, str(found.place))
 
 
 def _report(session: Session, path: Path, report: Report) -> None:
@@ -192,7 +200,7 @@ def _plain(value: Any) -> Any:
 
 
 def _log(session: Session, path: Path, limit: int) -> None:
-    agreed = AgreedCopy(beside(path))
+    agreed = BaseCopy(beside(path))
     try:
         last = agreed.head[0]
         for number, entry in agreed.entries():

@@ -90,16 +90,20 @@ def native_objects(trial: Trial) -> str:
 def personal_databases(trial: Trial) -> str:
     if find_spec("apsw") is None:
         raise NotConfigured("needs the package apsw on the nodes: pip install 'anvil-store[personaldb]'")
-    from anvil_site.personaldb.group import Group  # noqa: PLC0415 - an extra
-    from anvil_site.personaldb.sync import SharedFile  # noqa: PLC0415
-    from anvil_site.personaldb.verify import verify  # noqa: PLC0415
+    from anvil.personaldb.engine.errors import SyncError  # noqa: PLC0415
+    from anvil.personaldb.engine.sync import SharedFile  # noqa: PLC0415
+    from anvil.personaldb.engine.verify import verify  # noqa: PLC0415
+    from anvil_site.personaldb.http_group import HttpGroup  # noqa: PLC0415 - an extra
 
     with TemporaryDirectory(prefix="anvil-smoke-") as folder:
         path = Path(folder) / "notes.db"
         with closing(sqlite3.connect(path)) as notes, notes:
             notes.execute("CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT)")
             notes.execute("INSERT INTO notes (text) VALUES ('a note')")
-        report = SharedFile(path, Group(trial.store.connection, f"{trial.bucket}/{GROUP}")).create()
+        try:
+            report = SharedFile(path, HttpGroup(trial.store.connection, f"{trial.bucket}/{GROUP}")).create()
+        except SyncError as error:
+            raise CheckFailed(str(error)) from error
         proved = verify(path)
     if proved.faults:
         raise CheckFailed(f"the signed history of a group is wrong: {proved.faults[0]}")

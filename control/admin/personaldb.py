@@ -11,10 +11,10 @@ from django.http import HttpRequest
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
+from anvil.personaldb.format.entries import GENESIS, BadEntry, Statement, check_entry, read_statement, sha256
 from control.admin.base import ConsoleAdmin
 from control.models import Bucket
 from dataplane.metadata.models import PersonalDbEntryRow, PersonalDbGroupRow, PersonalDbKeyRow
-from dataplane.personaldb.entries import GENESIS, BadEntry, Statement, check_entry, read_statement, sha256
 
 SHOWN_ENTRIES = 20
 CHECKED_ENTRIES = 500

@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
 from typing import Final
 
+from anvil.personaldb.format.entries import read_statement
 from dataplane import metrics
 from dataplane.access.mandates import owner_mandate, read_mandate
 from dataplane.authz.port import HeldPermissions
@@ -22,7 +23,6 @@ from dataplane.leases.state import HeldLease
 from dataplane.metadata.personaldb.group_rows import Group, GroupRows
 from dataplane.metadata.personaldb.projection_rows import Projected
 from dataplane.objects.delegation import Delegate, Delegates
-from dataplane.personaldb.entries import read_statement
 from dataplane.personaldb.projections import CONTENT_TYPE, Definition, Projections
 from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
 

@@ -6,13 +6,13 @@ import json
 from dataclasses import dataclass
 from typing import Any, Final
 
+from anvil.personaldb.format.entries import READER, sha256
+from anvil.personaldb.format.row_names import MAX_ROWS
 from dataplane.authz.bucket_schema import FOLDER, OBJECT, folders_and_keys, object_id, things_above
 from dataplane.authz.port import HeldPermissions
 from dataplane.authz.relationship import Subject
 from dataplane.contracts import BucketRecord, DocumentKind
 from dataplane.errors import OverLimit
-from dataplane.personaldb.entries import READER, sha256
-from dataplane.personaldb.row_names import MAX_ROWS
 
 _READ: Final = "read"
 

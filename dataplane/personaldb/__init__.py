@@ -1,1 +1,1 @@
-"""PersonalDB, SQLite files that people share: what a node does for them. `anvil_site/personaldb` has the files."""
+"""The node's side of PersonalDB. The formats that it shares with devices are in `anvil.personaldb.format`."""

@@ -10,19 +10,19 @@ from typing import Any
 
 import apsw
 
-from dataplane.forks.answers import serve
-from dataplane.forks.forking import fork_for_each
-from dataplane.personaldb.entries import PROJECTION, ROWS, Kind
-from dataplane.personaldb.history import derive
-from dataplane.personaldb.row_names import MAX_NAME_BYTES, MAX_ROWS, Shared, row_name
-from dataplane.personaldb.schema import (
+from anvil.personaldb.format.entries import PROJECTION, ROWS, Kind
+from anvil.personaldb.format.history import derive
+from anvil.personaldb.format.row_names import MAX_NAME_BYTES, MAX_ROWS, Shared, row_name
+from anvil.personaldb.format.schema import (
     NotShareable,
     make_schema,
     read_document,
     read_snapshot_schema,
     tables_of,
 )
-from dataplane.personaldb.values import RawText, row_with_key, rows_of
+from anvil.personaldb.format.values import RawText, row_with_key, rows_of
+from dataplane.forks.answers import serve
+from dataplane.forks.forking import fork_for_each
 
 
 def _answer(task: dict[str, Any], data: bytes) -> bytes:

@@ -14,6 +14,8 @@ from dataclasses import dataclass, replace
 from importlib.util import find_spec
 from typing import Any, Final, Protocol
 
+from anvil.personaldb.format.entries import GENESIS, ROWS, Kind, Statement, read_statement, sha256
+from anvil.personaldb.format.row_names import MAX_NAME_BYTES, MAX_ROWS
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, PreconditionFailed
 from dataplane.forks.answers import Limits, ask
@@ -22,9 +24,7 @@ from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.personaldb.group_rows import Group, GroupRows, PayloadObject, StoredEntry
 from dataplane.metadata.personaldb.head_rows import HeadRows
 from dataplane.metadata.personaldb.key_rows import KeyRows
-from dataplane.personaldb.entries import GENESIS, ROWS, Kind, Statement, read_statement, sha256
 from dataplane.personaldb.heads import Heads
-from dataplane.personaldb.row_names import MAX_NAME_BYTES, MAX_ROWS
 from dataplane.personaldb.signing import SigningKeys
 
 _NODE: Final = "node"

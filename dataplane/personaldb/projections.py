@@ -12,11 +12,11 @@ import json
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any, Final
 
+from anvil.personaldb.format.entries import PROJECTION, Kind, object_name, read_statement
 from dataplane.errors import InvalidArgument
 from dataplane.forks.answers import Limits, ask
 from dataplane.forks.nursery import Nursery
 from dataplane.metadata.personaldb.group_rows import Group, GroupRows, StoredEntry
-from dataplane.personaldb.entries import PROJECTION, Kind, object_name, read_statement
 
 MAX_PROJECTIONS: Final = 20
 MAX_FILE_BYTES: Final = 64 << 20

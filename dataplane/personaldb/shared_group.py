@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
+from anvil.personaldb.format.entries import Kind
 from dataplane.metadata.personaldb.group_rows import Group, StoredEntry
 from dataplane.metadata.personaldb.key_rows import StoredKey
-from dataplane.personaldb.entries import Kind
 from dataplane.personaldb.heads import Heads
 
 

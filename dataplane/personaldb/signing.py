@@ -10,9 +10,9 @@ from typing import Final
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
+from anvil.personaldb.format.entries import key_name
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.personaldb.key_rows import KeyRows, StoredKey
-from dataplane.personaldb.entries import key_name
 
 _REMEMBERED_SECONDS: Final = 5.0
 """So long a revoked key may still sign."""

@@ -14,11 +14,11 @@ import re
 from collections.abc import AsyncIterator, Sequence
 from typing import Any, Final
 
+from anvil.personaldb.format.entries import MAX_INLINE_BYTES, MAX_PAYLOAD_BYTES, Kind, object_name
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.contracts import ObjectVersion
 from dataplane.errors import EntityTooLarge, InvalidArgument
 from dataplane.metadata.personaldb.group_rows import Group, PayloadObject, StoredEntry
-from dataplane.personaldb.entries import MAX_INLINE_BYTES, MAX_PAYLOAD_BYTES, Kind, object_name
 from dataplane.personaldb.groups import NotAllowed, Payload, Proposal, payload_of
 from dataplane.personaldb.heads import Heads
 from dataplane.personaldb.shared_group import Head
@@ -103,7 +103,7 @@ class GroupOfCall:
 
 
 async def create_personal_db(call: Call) -> Response:
-    """The body is the schema, as `dataplane/personaldb/schema.py` writes it."""
+    """The body is the schema, as `anvil/personaldb/format/schema.py` writes it."""
     group = GroupOfCall(call)
     return json_response(_described(await group.create(await call.body.read_all(MAX_INLINE_BYTES))))
 

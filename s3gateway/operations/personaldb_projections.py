@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
+from anvil.personaldb.format.entries import MAX_INLINE_BYTES
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.access.mandates import read_mandate, write_mandate
 from dataplane.errors import NoSuchKey
 from dataplane.metadata.personaldb.group_rows import Group, GroupRows
-from dataplane.personaldb.entries import MAX_INLINE_BYTES
 from dataplane.personaldb.projections import CONTENT_TYPE, read_definition
 from s3gateway.authorization.stages import Access
 from s3gateway.http.errors import S3Error, invalid_argument

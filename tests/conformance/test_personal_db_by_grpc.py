@@ -14,10 +14,10 @@ pytest.importorskip("apsw")
 
 import apsw
 
+from anvil.personaldb.format.entries import GENESIS, check_entry, sha256
+from anvil.personaldb.format.schema import read_schema
 from dataplane.native.v1 import personaldb_pb2 as messages
 from dataplane.native.v1 import personaldb_pb2_grpc as service
-from dataplane.personaldb.entries import GENESIS, check_entry, sha256
-from dataplane.personaldb.schema import read_schema
 from tests.support.programs.personaldb import SCHEMA, Device
 from tests.support.s3_node import App, S3Node
 

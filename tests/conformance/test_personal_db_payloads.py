@@ -29,7 +29,7 @@ DIGEST = hashlib.sha256(CHANGESET).hexdigest()
 KEY = f"notes/changeset-{DIGEST}"
 SYNC_WITH_SNAPSHOT = """
 import sys
-from anvil_site.personaldb import sync
+from anvil.personaldb.engine import sync
 from anvil_site.s3client.main import main
 sync.SNAPSHOT_BYTES = 1
 sys.exit(main(["personaldb", "sync", sys.argv[1]]))

@@ -23,11 +23,11 @@ from unittest.mock import patch
 
 import apsw
 
-from anvil_site.personaldb import sync
-from anvil_site.personaldb.merge import Policy
-from anvil_site.personaldb.sync import SharedFile
-from anvil_site.personaldb.verify import verify
-from dataplane.personaldb import entries
+from anvil.personaldb.engine import sync
+from anvil.personaldb.engine.merge import Policy
+from anvil.personaldb.engine.sync import SharedFile
+from anvil.personaldb.engine.verify import verify
+from anvil.personaldb.format import entries
 from tests.support.doubles.memory_group import AnswerLost, MemoryGroup
 
 MEMORY = Path("/dev/shm")

@@ -21,11 +21,11 @@ from typing import NamedTuple
 
 import apsw
 
-from anvil_site.personaldb.group import Group
+from anvil.personaldb.format.entries import Kind, sha256
+from anvil_site.personaldb.http_group import HttpGroup
 from anvil_site.s3client.connection import Connection
 from anvil_site.s3client.endpoints import Endpoint
 from dataplane.crypto.request_signing import Credential
-from dataplane.personaldb.entries import Kind, sha256
 from tests.performance.relation_cost import cpu_seconds
 from tests.performance.watch_cost import percentile
 from tests.support.node_process import ROOT, RunningNode, compile_once, running_node
@@ -85,12 +85,12 @@ def main() -> None:
             connection = Connection(Endpoint(node.url, node.region, Credential(node.access_key, node.secret_key, "")))
             connection.ask("PUT", "/team")
             print("| | wall | CPU of the client | CPU of the node | memory of the client |\n|---|--:|--:|--:|--:|")
-            measure_commits(node, folder, Group(connection, "team/notes"), arguments.commits)
+            measure_commits(node, folder, HttpGroup(connection, "team/notes"), arguments.commits)
             for megabytes in arguments.megabytes:
                 measure_large(node, folder, megabytes)
 
 
-def measure_commits(node: RunningNode, folder: Path, group: Group, commits: int) -> None:
+def measure_commits(node: RunningNode, folder: Path, group: HttpGroup, commits: int) -> None:
     laptop, *phones = (Client(node, folder / f"device-{number}") for number in range(1 + PHONES))
     laptop.sql(SCHEMA)
     laptop.show("a new group", "create", "notes.db", "--group", group.name)

@@ -9,8 +9,8 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from django.test import Client
 from django.urls import reverse
 
+from anvil.personaldb.format.entries import GENESIS, Kind, Statement, sha256
 from dataplane.metadata.models import PersonalDbEntryRow, PersonalDbGroupRow, PersonalDbKeyRow
-from dataplane.personaldb.entries import GENESIS, Kind, Statement, sha256
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 

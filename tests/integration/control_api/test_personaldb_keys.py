@@ -7,10 +7,10 @@ import base64
 import pytest
 from rest_framework.test import APIClient
 
+from anvil.personaldb.format.entries import key_name
 from control.deployment import Deployment
 from control.models import AuditEntry
 from dataplane.metadata.models import PersonalDbKeyRow
-from dataplane.personaldb.entries import key_name
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 

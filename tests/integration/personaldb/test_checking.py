@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from anvil_site.personaldb.checking import AT_ONCE, check_following
-from dataplane.personaldb.entries import GENESIS, BadEntry
+from anvil.personaldb.engine.entry_checks import AT_ONCE, check_following
+from anvil.personaldb.format.entries import GENESIS, BadEntry
 from tests.support.doubles.memory_group import MemoryGroup
 
 

@@ -11,8 +11,8 @@ import pytest
 
 pytest.importorskip("apsw")
 
-from anvil_site.personaldb.sync import SharedFile
-from anvil_site.personaldb.verify import verify
+from anvil.personaldb.engine.sync import SharedFile
+from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import AnswerLost, MemoryGroup
 
 DELETE = "DELETE FROM notes WHERE id = 1"

@@ -15,10 +15,10 @@ pytest.importorskip("apsw")
 
 import apsw
 
-from anvil_site.personaldb.verify import verify
+from anvil.personaldb.engine.verify import verify
+from anvil.personaldb.format.schema import NotShareable
+from anvil.personaldb.format.values import RawText, bound, mark, read_rows, rows_of, selected
 from dataplane.personaldb.decoding import _changes, _rows
-from dataplane.personaldb.schema import NotShareable
-from dataplane.personaldb.values import RawText, bound, mark, read_rows, rows_of, selected
 from tests.integration.personaldb.test_conflict_clauses import Device
 from tests.support.doubles.memory_group import MemoryGroup
 

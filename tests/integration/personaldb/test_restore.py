@@ -13,10 +13,10 @@ import pytest
 
 pytest.importorskip("apsw")
 
-from anvil_site.personaldb import sync
-from anvil_site.personaldb.sync import SharedFile
-from anvil_site.personaldb.verify import verify
-from anvil_site.s3client.failures import CommandFailed
+from anvil.personaldb.engine import sync
+from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.sync import SharedFile
+from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import MemoryGroup
 
 
@@ -58,9 +58,9 @@ def test_a_former_file_beside_the_present_one(files: list[tuple[Path, SharedFile
             assert file.write_former(moment, new) == moment
             assert rows(new) == expected
         assert path.read_bytes() == before
-        with pytest.raises(CommandFailed, match="name a new file"):
+        with pytest.raises(SyncError, match="name a new file"):
             file.write_former(2, new)
-        with pytest.raises(CommandFailed, match="has the entries 1 to"):
+        with pytest.raises(SyncError, match="has the entries 1 to"):
             file.write_former(99, tmp_path / "never.db")
         assert not (tmp_path / "never.db").exists()
         now = file.write_former(datetime(2000, 1, 1, tzinfo=UTC), tmp_path / f"{number}-now.db")

@@ -9,9 +9,9 @@ import pytest
 
 apsw = pytest.importorskip("apsw")
 
+from anvil.personaldb.format.entries import ROWS, Kind  # noqa: E402
+from anvil.personaldb.format.row_names import MAX_ROWS, Shared, row_name  # noqa: E402
 from dataplane.personaldb.decoding import _answer  # noqa: E402
-from dataplane.personaldb.entries import ROWS, Kind  # noqa: E402
-from dataplane.personaldb.row_names import MAX_ROWS, Shared, row_name  # noqa: E402
 
 
 def changeset(before: str, change: str) -> bytes:

@@ -12,9 +12,9 @@ import pytest
 
 pytest.importorskip("apsw")
 
-from anvil_site.personaldb.sync import SharedFile
-from anvil_site.personaldb.verify import verify
-from anvil_site.s3client.failures import CommandFailed
+from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.sync import SharedFile
+from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import MemoryGroup
 
 FIRST = """
@@ -103,7 +103,7 @@ def test_two_different_changes_are_refused_by_name(devices: list[Device]) -> Non
     laptop.run("ALTER TABLE notes ADD COLUMN pinned INTEGER")
     phone.run("ALTER TABLE notes ADD COLUMN colour TEXT")
     laptop.file.sync()
-    with pytest.raises(CommandFailed, match="so has a program here: notes"):
+    with pytest.raises(SyncError, match="so has a program here: notes"):
         phone.file.sync()
     assert phone.ask("SELECT * FROM notes") == [(1, "milk", None)]
 
@@ -111,5 +111,5 @@ def test_two_different_changes_are_refused_by_name(devices: list[Device]) -> Non
 def test_a_row_without_a_key_is_refused_by_name(devices: list[Device]) -> None:
     laptop, _ = devices
     laptop.run("CREATE TABLE tags (name TEXT PRIMARY KEY); INSERT INTO tags VALUES (NULL)")
-    with pytest.raises(CommandFailed, match="a row of the table 'tags' has no primary key"):
+    with pytest.raises(SyncError, match="a row of the table 'tags' has no primary key"):
         laptop.file.sync()

@@ -11,10 +11,10 @@ import pytest
 
 pytest.importorskip("apsw")
 
-from anvil_site.personaldb import sync
-from anvil_site.personaldb.merge import Policy
-from anvil_site.personaldb.sync import Report, SharedFile
-from anvil_site.personaldb.verify import verify
+from anvil.personaldb.engine import sync
+from anvil.personaldb.engine.merge import Policy
+from anvil.personaldb.engine.sync import Report, SharedFile
+from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import MemoryGroup
 
 

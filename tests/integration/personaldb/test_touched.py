@@ -12,11 +12,11 @@ import pytest
 
 pytest.importorskip("apsw")
 
-from anvil_site.personaldb.agreed import AgreedCopy, beside
-from anvil_site.personaldb.sync import SharedFile
-from anvil_site.personaldb.taking import open_live
-from anvil_site.personaldb.touched import find_changes
-from dataplane.personaldb.tables import changes_in, difference
+from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.engine.local_changes import find_changes
+from anvil.personaldb.engine.pull import open_live
+from anvil.personaldb.engine.sync import SharedFile
+from anvil.personaldb.format.tables import changes_in, difference
 from tests.support.doubles.memory_group import MemoryGroup
 
 SCHEMA = """
@@ -56,7 +56,7 @@ def write(database: sqlite3.Connection, chance: random.Random) -> None:
 
 
 def check(path: Path) -> None:
-    agreed = AgreedCopy(beside(path))
+    agreed = BaseCopy(beside(path))
     live = open_live(path, agreed.path)
     found = find_changes(live, agreed)
     whole = difference(live, agreed.tables)

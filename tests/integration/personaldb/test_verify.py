@@ -11,10 +11,10 @@ import pytest
 
 pytest.importorskip("apsw")
 
-from anvil_site.personaldb.agreed import AgreedCopy, beside
-from anvil_site.personaldb.sync import SharedFile
-from anvil_site.personaldb.verify import verify
-from anvil_site.s3client.failures import CommandFailed
+from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.sync import SharedFile
+from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import MemoryGroup
 
 
@@ -33,7 +33,7 @@ def path(tmp_path: Path) -> Path:
 
 
 def content(path: Path) -> object:
-    with closing(AgreedCopy(beside(path))) as agreed:
+    with closing(BaseCopy(beside(path))) as agreed:
         kinds, rows, table = (
             list(agreed.database.execute(f"SELECT {what}"))
             for what in ("kind FROM _anvil_entry", "* FROM notes", "sql FROM sqlite_schema WHERE name = 'notes'")
@@ -50,7 +50,7 @@ def test_every_changed_byte_is_found(path: Path) -> None:
         beside(path).write_bytes(changed)
         try:
             faults = verify(path).faults
-        except CommandFailed as refusal:
+        except SyncError as refusal:
             faults = (str(refusal),)
         found += bool(faults)
         assert faults or content(path) == agreed, f"byte {place} was not found"

@@ -8,8 +8,8 @@ from dataclasses import replace
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from anvil_site.personaldb.group import Group, Head, Received
-from dataplane.personaldb.entries import GENESIS, Kind, Statement, key_name, read_statement, sha256
+from anvil.personaldb.engine.remote import Group, Head, Received
+from anvil.personaldb.format.entries import GENESIS, Kind, Statement, key_name, read_statement, sha256
 
 
 class AnswerLost(Exception):
@@ -46,6 +46,9 @@ class MemoryGroup(Group):
         if not self.log:
             self._append(Kind.SCHEMA, schema)
         return self._head()
+
+    def head(self) -> Head:
+        return self.entries(len(self.log))[0]
 
     def entries(self, after: int) -> tuple[Head, list[Received]]:
         self._lose()

@@ -10,10 +10,10 @@ from collections.abc import Iterator, Sequence
 
 import apsw
 
-from anvil_site.personaldb.referring import named_references
-from dataplane.personaldb.schema import Table
-from dataplane.personaldb.tables import Reference, Tables, delete_row, find_row, keyed, references
-from dataplane.personaldb.values import Row, bound, equal, name_of, selected
+from anvil.personaldb.engine.implicit_references import named_references
+from anvil.personaldb.format.schema import Table
+from anvil.personaldb.format.tables import Reference, Tables, delete_row, find_row, keyed, references
+from anvil.personaldb.format.values import Row, bound, equal, name_of, selected
 
 
 def refer_to_others(

@@ -16,33 +16,33 @@ from pathlib import Path
 
 import apsw
 
-from anvil_site.personaldb.agreed import AgreedCopy
-from anvil_site.personaldb.group import Received
-from anvil_site.personaldb.merge import Conflict, Past, Policy, merge
-from anvil_site.personaldb.returning import returned_in
-from anvil_site.s3client.failures import CommandFailed
-from dataplane.personaldb.conversion import convert
-from dataplane.personaldb.entries import Kind, read_statement
-from dataplane.personaldb.schema import Schema, read_document, read_schema, tables_of
-from dataplane.personaldb.tables import apply_agreed, difference, in_transaction, joined, opened
+from anvil.personaldb.engine.base_copy import BaseCopy
+from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.merge import Conflict, Past, Policy, merge
+from anvil.personaldb.engine.remote import Received
+from anvil.personaldb.engine.resurrected_rows import returned_in
+from anvil.personaldb.format.conversion import convert
+from anvil.personaldb.format.entries import Kind, read_statement
+from anvil.personaldb.format.schema import Schema, read_document, read_schema, tables_of
+from anvil.personaldb.format.tables import apply_agreed, difference, in_transaction, joined, opened
 
 
 def open_live(path: Path, agreed: Path | None = None) -> apsw.Connection:
-    """Raises `CommandFailed`."""
+    """Raises `SyncError`."""
     try:
         live = opened(path, agreed=agreed)
         live.execute("SELECT 1 FROM main.sqlite_schema LIMIT 1")
     except apsw.Error as error:
-        raise CommandFailed(f"{path} cannot be opened as a SQLite file: {error}") from error
+        raise SyncError(f"{path} cannot be opened as a SQLite file: {error}") from error
     return live
 
 
-def take(path: Path, agreed: AgreedCopy, entries: Sequence[Received], policy: Policy) -> tuple[int, list[Conflict]]:
+def take(path: Path, agreed: BaseCopy, entries: Sequence[Received], policy: Policy) -> tuple[int, list[Conflict]]:
     """Entries that follow the agreed head, whatever was interrupted before. How many were of others, and conflicts."""
     live = open_live(path)
     try:
         if agreed.tables and not read_schema(live).statements:
-            raise CommandFailed(
+            raise SyncError(
                 f"{path} is empty, and was not when it was synced: remove it, and sync again to get all that was agreed"
             )
         merged, lost = _merged_until(live)
@@ -77,7 +77,7 @@ def _documents(conflicts: Sequence[Conflict]) -> list[str]:
     return [json.dumps({name: getattr(one, name) for name in names}, default=repr) for one in conflicts]
 
 
-def _is_own(agreed: AgreedCopy, entry: Received) -> bool:
+def _is_own(agreed: BaseCopy, entry: Received) -> bool:
     """Whether it was sent from here, and the answer did not arrive."""
     statement = read_statement(entry.statement)
     return agreed.was_sent(statement.index, statement.payload_hash)
@@ -97,7 +97,7 @@ def _segments(entries: Sequence[Received]) -> Iterator[list[Received]]:
 
 
 def _bring_in(
-    live: apsw.Connection, path: Path, agreed: AgreedCopy, segment: Sequence[Received], policy: Policy
+    live: apsw.Connection, path: Path, agreed: BaseCopy, segment: Sequence[Received], policy: Policy
 ) -> list[Conflict]:
     """Into the live file."""
     last = read_statement(segment[-1].statement).index
@@ -124,7 +124,7 @@ def _bring_schema(live: apsw.Connection, path: Path, former: Schema, new: Schema
         return
     if here != former:
         names = {name for _, name, _ in set(here.statements) ^ set(new.statements)}
-        raise CommandFailed(
+        raise SyncError(
             f"others have changed the schema, and so has a program here: {', '.join(sorted(names)) or 'user_version'}. "
             f"Bring {path} to the same schema with the newer version of the program"
         )
@@ -161,7 +161,7 @@ def _mark(live: apsw.Connection, number: int, conflicts: Sequence[str] = ()) -> 
     )
 
 
-def _translated(agreed: AgreedCopy, theirs: bytes, schema: Schema, former: Path) -> bytes:
+def _translated(agreed: BaseCopy, theirs: bytes, schema: Schema, former: Path) -> bytes:
     """Changes of the agreed schema as ones of that which a newer program here has made. `former` becomes the agreed
     copy in that schema."""
     following = former.with_name("following")

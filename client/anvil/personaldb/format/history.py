@@ -11,10 +11,10 @@ from typing import Any
 
 import apsw
 
-from dataplane.personaldb.conversion import convert
-from dataplane.personaldb.entries import READER, Kind
-from dataplane.personaldb.row_names import Shared, row_name
-from dataplane.personaldb.schema import (
+from anvil.personaldb.format.conversion import convert
+from anvil.personaldb.format.entries import READER, Kind
+from anvil.personaldb.format.row_names import Shared, row_name
+from anvil.personaldb.format.schema import (
     ROW_NUMBER,
     SNAPSHOT_TABLE,
     NotShareable,
@@ -24,8 +24,8 @@ from dataplane.personaldb.schema import (
     read_snapshot_schema,
     tables_of,
 )
-from dataplane.personaldb.tables import apply_agreed
-from dataplane.personaldb.values import name_of
+from anvil.personaldb.format.tables import apply_agreed
+from anvil.personaldb.format.values import name_of
 
 
 def take_step(database: apsw.Connection, schema: Schema, kind: Kind, payload: bytes) -> Schema:

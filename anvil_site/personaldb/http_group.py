@@ -1,4 +1,4 @@
-"""`Group`: what a node is asked about a group. Must not know: files, SQLite."""
+"""`HttpGroup`: reaches a group through the S3 API."""
 
 from __future__ import annotations
 
@@ -6,13 +6,12 @@ import base64
 import io
 import json
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from http.client import HTTPResponse
 from typing import Any, Final
 
-from anvil_site.s3client.connection import Connection
-from anvil_site.s3client.failures import CommandFailed, Refused
-from dataplane.personaldb.entries import (
+from anvil.personaldb.engine.errors import AccessError, DamagedPayloadError, SyncError
+from anvil.personaldb.engine.remote import Group, Head, Received
+from anvil.personaldb.format.entries import (
     MAX_INLINE_BYTES,
     MAX_PAYLOAD_BYTES,
     Kind,
@@ -21,6 +20,8 @@ from dataplane.personaldb.entries import (
     read_statement,
     sha256,
 )
+from anvil_site.s3client.connection import Connection, Reply
+from anvil_site.s3client.failures import CommandFailed, Refused, RefusedAlways
 
 _MOVED: Final = "PreconditionFailed"
 _UNREADABLE: Final = ("NoSuchKey", "InvalidObjectState", "InvalidRequest")
@@ -30,36 +31,16 @@ _BYTES_AT_ONCE: Final = 64 << 20
 _BEYOND_ANY: Final = 10**17
 
 
-class DamagedPayloadError(CommandFailed):
-    """The object of an entry is missing or has the wrong content."""
+class _RefusedError(SyncError):
+    def __init__(self, refusal: Refused) -> None:
+        super().__init__(str(refusal))
+        self.code = refusal.code
 
 
-@dataclass(frozen=True, slots=True)
-class Head:
-    group: str
-    index: int
-    hash: str
-    keys: Mapping[str, bytes]
-    """Public ones by their names."""
-    revoked: frozenset[str] = frozenset()
-    snapshot: int | None = None
-    """The newest entry with all rows."""
-
-
-@dataclass(frozen=True, slots=True)
-class Received:
-    """An entry as the node sent it: nothing of it is checked."""
-
-    statement: str
-    signature: bytes
-    payload: bytes
-    """Empty for snapshots, which only new devices need."""
-
-
-class Group:
+class HttpGroup(Group):
     def __init__(self, connection: Connection, name: str) -> None:
         """`name` is BUCKET/GROUP."""
-        self._ask = connection.ask
+        self._connection = connection
         self.name = name
 
     def create(self, schema: bytes) -> Head:
@@ -84,7 +65,7 @@ class Group:
         query = {"personaldb": "", "index": str(index), "previous": previous, "kind": kind.value}
         body = payload
         if len(payload) > MAX_PAYLOAD_BYTES:
-            raise CommandFailed(
+            raise SyncError(
                 f"a row has {len(payload)} bytes, and at most {MAX_PAYLOAD_BYTES} can be sent at once: keep large "
                 "files as objects, and their keys in the table"
             )
@@ -93,7 +74,7 @@ class Group:
             self.upload(kind, payload)
         try:
             answer = json.loads(self._ask("POST", f"/{self.name}", query, body=body).body)
-        except Refused as refusal:
+        except _RefusedError as refusal:
             if refusal.code == _MOVED:
                 return None
             raise
@@ -124,6 +105,16 @@ class Group:
         answer = self._ask(method, f"/{self.name}", {"personaldb-projections": ""}, body=definition or b"")
         return dict(json.loads(answer.body))
 
+    def _ask(self, method: str, path: str, query: Mapping[str, str] | None = None, **options: Any) -> Reply:
+        try:
+            return self._connection.ask(method, path, query, **options)
+        except RefusedAlways as error:
+            raise AccessError(str(error)) from error
+        except Refused as error:
+            raise _RefusedError(error) from error
+        except CommandFailed as error:
+            raise SyncError(str(error)) from error
+
     def _page(self, after: int) -> io.BytesIO:
         return io.BytesIO(self._ask("GET", f"/{self.name}", {"personaldb": "", "after": str(after)}).body)
 
@@ -148,7 +139,7 @@ class Group:
         path = f"{self.name}/{object_name(statement.kind, statement.payload_hash)}"
         try:
             self._ask("GET", f"/{path}", receive=receive)
-        except Refused as refusal:
+        except _RefusedError as refusal:
             if refusal.code not in _UNREADABLE:
                 raise
             problem = f"cannot be read ({refusal.code})"

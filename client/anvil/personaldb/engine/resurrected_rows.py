@@ -12,9 +12,9 @@ from typing import Any
 
 import apsw
 
-from dataplane.personaldb.schema import Table
-from dataplane.personaldb.tables import joined
-from dataplane.personaldb.values import Row, alone, row_with_key
+from anvil.personaldb.format.schema import Table
+from anvil.personaldb.format.tables import joined
+from anvil.personaldb.format.values import Row, alone, row_with_key
 
 Place = tuple[str, Row]
 """A table, and a primary key."""

@@ -9,22 +9,22 @@ from pathlib import Path
 
 import apsw
 
-from anvil_site.personaldb.agreed import AgreedCopy, make_file
-from anvil_site.personaldb.group import Group, Received
-from anvil_site.personaldb.replay import Replay
-from anvil_site.personaldb.taking import open_live
-from anvil_site.s3client.failures import CommandFailed
-from dataplane.personaldb.conversion import convert
-from dataplane.personaldb.entries import BadEntry, Statement, read_statement
-from dataplane.personaldb.schema import Schema, make_schema, read_schema, tables_of
-from dataplane.personaldb.tables import apply_agreed, difference, in_transaction
+from anvil.personaldb.engine.base_copy import BaseCopy, make_file
+from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.pull import open_live
+from anvil.personaldb.engine.remote import Group, Received
+from anvil.personaldb.engine.replay import Replay
+from anvil.personaldb.format.conversion import convert
+from anvil.personaldb.format.entries import BadEntry, Statement, read_statement
+from anvil.personaldb.format.schema import Schema, make_schema, read_schema, tables_of
+from anvil.personaldb.format.tables import apply_agreed, difference, in_transaction
 
 Moment = int | datetime
 """An entry, or the last one before a time."""
 
 
-def write_former(path: Path, agreed: AgreedCopy, group: Group, moment: Moment, schema: Schema | None = None) -> int:
-    """Into a new file, with the schema of then unless another is given. The entry. Raises `CommandFailed`."""
+def write_former(path: Path, agreed: BaseCopy, group: Group, moment: Moment, schema: Schema | None = None) -> int:
+    """Into a new file, with the schema of then unless another is given. The entry. Raises `SyncError`."""
     found = 0
 
     def fill(database: apsw.Connection) -> None:
@@ -37,9 +37,7 @@ def write_former(path: Path, agreed: AgreedCopy, group: Group, moment: Moment, s
             replay.add(number, entry)
         database.execute("PRAGMA journal_mode = DELETE")
         if not replay.index or (isinstance(moment, int) and moment != replay.index):
-            raise CommandFailed(
-                f"{agreed.name} has the entries 1 to {agreed.head[0]}: `anvil personaldb log` lists them"
-            )
+            raise SyncError(f"{agreed.name} has the entries 1 to {agreed.head[0]}: `anvil personaldb log` lists them")
         found = replay.index
         if schema is None:
             make_schema(database, replay.schema, ("index", "view", "trigger"))
@@ -49,14 +47,14 @@ def write_former(path: Path, agreed: AgreedCopy, group: Group, moment: Moment, s
     try:
         make_file(path, fill, replaces=False)
     except FileExistsError as error:
-        raise CommandFailed(f"{path} exists: name a new file") from error
+        raise SyncError(f"{path} exists: name a new file") from error
     except BadEntry as error:
-        raise CommandFailed(str(error)) from error
+        raise SyncError(str(error)) from error
     return found
 
 
-def bring_back(path: Path, agreed: AgreedCopy, group: Group, moment: Moment) -> int:
-    """The rows of the live file, in its schema. The entry. Raises `CommandFailed`, `NotShareable`."""
+def bring_back(path: Path, agreed: BaseCopy, group: Group, moment: Moment) -> int:
+    """The rows of the live file, in its schema. The entry. Raises `SyncError`, `NotShareable`."""
     live = open_live(path)
     schema = read_schema(live)
     live.close()
@@ -80,7 +78,7 @@ def _undo(live: apsw.Connection) -> None:
         apply_agreed(live, tables, apsw.Changeset.invert(changes))
 
 
-def _history(agreed: AgreedCopy, group: Group, moment: Moment) -> Iterator[tuple[int, Received]]:
+def _history(agreed: BaseCopy, group: Group, moment: Moment) -> Iterator[tuple[int, Received]]:
     """From here. A device that began with a later snapshot asks for what was before it."""
     _, first = next(agreed.entries())
     if not _is_after(read_statement(first.statement), moment):

@@ -9,8 +9,8 @@ from collections.abc import Mapping
 
 import apsw
 
-from anvil_site.personaldb.group import Received
-from dataplane.personaldb.entries import (
+from anvil.personaldb.engine.remote import Received
+from anvil.personaldb.format.entries import (
     GENESIS,
     BadEntry,
     Kind,
@@ -20,8 +20,8 @@ from dataplane.personaldb.entries import (
     read_statement,
     sha256,
 )
-from dataplane.personaldb.history import take_step
-from dataplane.personaldb.schema import Schema
+from anvil.personaldb.format.history import take_step
+from anvil.personaldb.format.schema import Schema
 
 
 class Replay:

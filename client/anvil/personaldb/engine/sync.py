@@ -13,17 +13,24 @@ from typing import Final
 
 import apsw
 
-from anvil_site.personaldb.agreed import AgreedCopy, beside, make_agreed_copy, make_durable, make_live_file, snapshot_of
-from anvil_site.personaldb.checking import check_following
-from anvil_site.personaldb.group import Group, Head, Received
-from anvil_site.personaldb.merge import Conflict, Policy
-from anvil_site.personaldb.repair import Repair, repair_payloads
-from anvil_site.personaldb.restore import Moment, bring_back, write_former
-from anvil_site.personaldb.returning import flagged
-from anvil_site.personaldb.taking import open_live, take
-from anvil_site.personaldb.touched import find_changes
-from anvil_site.s3client.failures import CommandFailed, RefusedAlways
-from dataplane.personaldb.entries import (
+from anvil.personaldb.engine.base_copy import (
+    BaseCopy,
+    beside,
+    make_base_copy,
+    make_durable,
+    make_live_file,
+    snapshot_of,
+)
+from anvil.personaldb.engine.entry_checks import check_following
+from anvil.personaldb.engine.errors import AccessError, SyncError
+from anvil.personaldb.engine.local_changes import find_changes
+from anvil.personaldb.engine.merge import Conflict, Policy
+from anvil.personaldb.engine.pull import open_live, take
+from anvil.personaldb.engine.remote import Group, Head, Received
+from anvil.personaldb.engine.repair import Repair, repair_payloads
+from anvil.personaldb.engine.restore import Moment, bring_back, write_former
+from anvil.personaldb.engine.resurrected_rows import flagged
+from anvil.personaldb.format.entries import (
     GENESIS,
     MAX_PAYLOAD_BYTES,
     BadEntry,
@@ -31,8 +38,8 @@ from dataplane.personaldb.entries import (
     read_statement,
     sha256,
 )
-from dataplane.personaldb.schema import NotShareable, read_schema, tables_of
-from dataplane.personaldb.tables import parts
+from anvil.personaldb.format.schema import NotShareable, read_schema, tables_of
+from anvil.personaldb.format.tables import parts
 
 _ATTEMPTS: Final = 100
 """To submit, while others are always quicker."""
@@ -66,7 +73,7 @@ class SharedFile:
         """Makes the group of the file, and sends what is in it."""
         with _alone(self._path):
             if beside(self._path).exists():
-                raise CommandFailed(f"{self._path} belongs to a group already: {beside(self._path)} says so")
+                raise SyncError(f"{self._path} belongs to a group already: {beside(self._path)} says so")
             live = open_live(self._path)
             try:
                 tables_of(live)
@@ -82,7 +89,7 @@ class SharedFile:
         with _alone(self._path):
             if not beside(self._path).exists():
                 if self._path.exists():
-                    raise CommandFailed(
+                    raise SyncError(
                         f"{self._path} belongs to no group: `anvil personaldb create` makes one of it; to get the file "
                         "of a group, name one that does not exist yet"
                     )
@@ -93,7 +100,7 @@ class SharedFile:
         """Changes all rows back to what they were then, for everybody. What was done since stays in the history."""
         with _alone(self._path):
             before = self._sync(Policy.MINE)
-            agreed = AgreedCopy(beside(self._path))
+            agreed = BaseCopy(beside(self._path))
             try:
                 bring_back(self._path, agreed, self._group, moment)
             finally:
@@ -103,25 +110,25 @@ class SharedFile:
     def repair(self) -> Repair:
         """Upload damaged payloads again. A damaged snapshot is replaced by a new one, after a sync."""
         with _alone(self._path):
-            with closing(AgreedCopy(beside(self._path))) as agreed:
+            with closing(BaseCopy(beside(self._path))) as agreed:
                 result = repair_payloads(agreed, self._group)
             if result.damaged_snapshot is not None:
                 result.conflicts = self._sync(Policy.MINE).conflicts
-                with closing(AgreedCopy(beside(self._path))) as agreed:
+                with closing(BaseCopy(beside(self._path))) as agreed:
                     if not self._submit(agreed, Kind.SNAPSHOT, snapshot_of(agreed)):
-                        raise CommandFailed("the group changed while a new snapshot was made: try again")
+                        raise SyncError("the group changed while a new snapshot was made: try again")
                 result.repaired.append(result.damaged_snapshot)
             return result
 
     def write_former(self, moment: Moment, path: Path) -> int:
         """Into a new file. Which entry was the last then."""
-        agreed = AgreedCopy(beside(self._path))
+        agreed = BaseCopy(beside(self._path))
         try:
             return write_former(path, agreed, self._group, moment)
         finally:
             agreed.close()
 
-    def watch(self, policy: Policy) -> Iterator[Report | CommandFailed]:
+    def watch(self, policy: Policy) -> Iterator[Report | SyncError]:
         """Syncs whenever something changes here or in the group, without end. What fails is tried again."""
         while True:
             try:
@@ -130,9 +137,9 @@ class SharedFile:
                 yield report
                 while version == self._version() and self._group.head().index == report.index:
                     time.sleep(LOOK_SECONDS)
-            except RefusedAlways:
+            except AccessError:
                 raise
-            except CommandFailed as error:
+            except SyncError as error:
                 yield error
                 time.sleep(LOOK_SECONDS)
 
@@ -153,11 +160,11 @@ class SharedFile:
         if statement.kind is Kind.SNAPSHOT:
             first, previous = replace(first, payload=self._group.payload(statement)), statement.previous
         self._check(head, [first], start - 1, previous)
-        make_agreed_copy(beside(self._path), self._group.name, head.group, first)
+        make_base_copy(beside(self._path), self._group.name, head.group, first)
 
     def _sync(self, policy: Policy) -> Report:
         report = Report()
-        agreed = AgreedCopy(beside(self._path))
+        agreed = BaseCopy(beside(self._path))
         try:
             for _ in range(_ATTEMPTS):
                 self._receive(agreed, report, policy)
@@ -168,20 +175,20 @@ class SharedFile:
                     return report
         finally:
             agreed.close()
-        raise CommandFailed("others always sent their changes first: try again")
+        raise SyncError("others always sent their changes first: try again")
 
-    def _receive(self, agreed: AgreedCopy, report: Report, policy: Policy) -> None:
+    def _receive(self, agreed: BaseCopy, report: Report, policy: Policy) -> None:
         while True:
             index, _ = agreed.head
             head, entries = self._group.entries(index)
             if head.group != agreed.group:
-                raise CommandFailed(
+                raise SyncError(
                     f"{agreed.name} is another group now: this file belongs to one that was deleted. Move "
                     f"{agreed.path} away to keep the file as it is"
                 )
             agreed.remember_keys(head)
             if head.index < index:
-                raise CommandFailed(
+                raise SyncError(
                     f"{agreed.name} ends at entry {head.index}, and this file has {index}: was it restored?"
                 )
             self._check(head, entries, *agreed.head)
@@ -198,13 +205,13 @@ class SharedFile:
                 return
 
     def _check(self, head: Head, entries: Sequence[Received], index: int, previous: str) -> None:
-        """Raises `CommandFailed` unless they follow, certified."""
+        """Raises `SyncError` unless they follow, certified."""
         try:
             check_following(head, entries, index, previous)
         except BadEntry as error:
-            raise CommandFailed(f"{self._group.name}: {error}. Nothing was changed") from error
+            raise SyncError(f"{self._group.name}: {error}. Nothing was changed") from error
 
-    def _send(self, agreed: AgreedCopy) -> int | None:
+    def _send(self, agreed: BaseCopy) -> int | None:
         """How many bytes of changes; None where the group has moved on meanwhile."""
         live = open_live(self._path, agreed.path)
         try:
@@ -223,7 +230,7 @@ class SharedFile:
         agreed.remember_live_pages(found.pages)
         return len(found.changes)
 
-    def _send_parts(self, agreed: AgreedCopy, changes: bytes) -> int | None:
+    def _send_parts(self, agreed: BaseCopy, changes: bytes) -> int | None:
         for part in parts(changes, PART_BYTES):
             if not self._submit(agreed, Kind.CHANGESET, flagged(part, agreed.brought_back)):
                 return None
@@ -237,7 +244,7 @@ class SharedFile:
             with suppress(FileNotFoundError):
                 make_durable(path)
 
-    def _submit(self, agreed: AgreedCopy, kind: Kind, payload: bytes) -> bool:
+    def _submit(self, agreed: BaseCopy, kind: Kind, payload: bytes) -> bool:
         index, previous = agreed.head
         agreed.remember_sent(index + 1, sha256(payload))
         entry = self._group.submit(index + 1, previous, kind, payload)
@@ -247,16 +254,14 @@ class SharedFile:
         agreed.append([entry if kind is not Kind.SNAPSHOT else replace(entry, payload=b"")])
         return True
 
-    def _make_snapshot_if_due(self, agreed: AgreedCopy) -> None:
+    def _make_snapshot_if_due(self, agreed: BaseCopy) -> None:
         """For new devices. Where somebody was quicker, the next who sends something makes one."""
         entries, size = agreed.since_snapshot()
         if entries < SNAPSHOT_ENTRIES and size < SNAPSHOT_BYTES:
             return
         agreed.remember_snapshot_tried()
         if agreed.rows_bytes() <= MAX_PAYLOAD_BYTES and len(snapshot := snapshot_of(agreed)) <= MAX_PAYLOAD_BYTES:
-            with suppress(
-                CommandFailed
-            ):  # who may not change all tables, or has lost the network: the changes are sent
+            with suppress(SyncError):  # who may not change all tables, or has lost the network: the changes are sent
                 self._submit(agreed, Kind.SNAPSHOT, snapshot)
 
 
@@ -272,14 +277,12 @@ def _alone(path: Path) -> Iterator[None]:
                 break
             except BlockingIOError:
                 if time.monotonic() > until:
-                    raise CommandFailed(
-                        f"another sync in {path.absolute().parent} has not ended for a minute"
-                    ) from None
+                    raise SyncError(f"another sync in {path.absolute().parent} has not ended for a minute") from None
                 time.sleep(0.05)
         yield
     except NotShareable as error:
-        raise CommandFailed(str(error)) from error
+        raise SyncError(str(error)) from error
     except apsw.BusyError as error:
-        raise CommandFailed(f"{path} is locked: a program has been writing for half a minute; try again") from error
+        raise SyncError(f"{path} is locked: a program has been writing for half a minute; try again") from error
     finally:
         os.close(descriptor)

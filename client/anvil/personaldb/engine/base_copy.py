@@ -1,4 +1,4 @@
-"""`AgreedCopy`: the file beside the live one, with the rows as last agreed, and all entries with their certificates.
+"""`BaseCopy`: the file beside the live one, with the rows as last agreed, and all entries with their certificates.
 
 One SQLite file, so that rows and entries change together or not at all. Its own tables are named `_anvil_...`.
 """
@@ -15,12 +15,12 @@ from typing import Any, Final
 
 import apsw
 
-from anvil_site.personaldb.group import Head, Received
-from anvil_site.personaldb.returning import Place, changed_in
-from anvil_site.s3client.failures import CommandFailed
-from dataplane.personaldb.conversion import convert
-from dataplane.personaldb.entries import GENESIS, Kind, read_statement, sha256
-from dataplane.personaldb.schema import (
+from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.remote import Head, Received
+from anvil.personaldb.engine.resurrected_rows import Place, changed_in
+from anvil.personaldb.format.conversion import convert
+from anvil.personaldb.format.entries import GENESIS, Kind, read_statement, sha256
+from anvil.personaldb.format.schema import (
     Schema,
     make_schema,
     read_document,
@@ -28,8 +28,8 @@ from dataplane.personaldb.schema import (
     tables_of,
     write_snapshot_schema,
 )
-from dataplane.personaldb.tables import Tables, apply_agreed, in_transaction, opened
-from dataplane.personaldb.values import name_of
+from anvil.personaldb.format.tables import Tables, apply_agreed, in_transaction, opened
+from anvil.personaldb.format.values import name_of
 
 FORMAT: Final = 1
 SUFFIX: Final = "-anvil"
@@ -51,21 +51,21 @@ _OWN_TABLES: Final = """
 """
 
 
-class AgreedCopy:
+class BaseCopy:
     def __init__(self, path: Path) -> None:
-        """Raises `CommandFailed` where it is none."""
+        """Raises `SyncError` where it is none."""
         self.path = path
         try:
             self.database = opened(path)
             state = dict(list(self.database.execute("SELECT name, value FROM _anvil_state")))
             if (found := state["format"]) != FORMAT:
-                raise CommandFailed(f"{path} has the format {found}, this version knows {FORMAT}: update Anvil")
+                raise SyncError(f"{path} has the format {found}, this version knows {FORMAT}: update Anvil")
             self.name: str = state["name"]
             """BUCKET/GROUP."""
             self.group: str = state["group"]
             self.tables: Tables = tables_of(self.database)
         except DAMAGE as error:
-            raise CommandFailed(f"{path} cannot be read ({error}): remove it, and sync into a new file") from error
+            raise SyncError(f"{path} cannot be read ({error}): remove it, and sync into a new file") from error
 
     def close(self) -> None:
         self.database.close()
@@ -218,7 +218,7 @@ def add_entry(database: apsw.Connection, entry: Received) -> None:
     database.execute("INSERT INTO _anvil_entry VALUES (?, ?, ?, ?, ?)", row)
 
 
-def make_agreed_copy(path: Path, name: str, group: str, first: Received) -> None:
+def make_base_copy(path: Path, name: str, group: str, first: Received) -> None:
     """Of a schema, without rows or entries; or of a snapshot, which is its first entry. Whole or not at all."""
     is_snapshot = read_statement(first.statement).kind is Kind.SNAPSHOT
 
@@ -237,7 +237,7 @@ def make_agreed_copy(path: Path, name: str, group: str, first: Received) -> None
     make_file(path, fill, replaces=True, content=first.payload if is_snapshot else b"")
 
 
-def make_live_file(path: Path, agreed: AgreedCopy) -> None:
+def make_live_file(path: Path, agreed: BaseCopy) -> None:
     """With the rows that are agreed. Raises `FileExistsError`."""
 
     def fill(database: apsw.Connection) -> None:
@@ -247,7 +247,7 @@ def make_live_file(path: Path, agreed: AgreedCopy) -> None:
     make_file(path, fill, replaces=False)
 
 
-def snapshot_of(agreed: AgreedCopy) -> bytes:
+def snapshot_of(agreed: BaseCopy) -> bytes:
     """The bytes of a SQLite file."""
 
     def fill(database: apsw.Connection) -> None:
@@ -260,7 +260,7 @@ def snapshot_of(agreed: AgreedCopy) -> bytes:
         return path.read_bytes()
 
 
-def copy_rows(database: apsw.Connection, agreed: AgreedCopy) -> None:
+def copy_rows(database: apsw.Connection, agreed: BaseCopy) -> None:
     """Into an empty file, with the tables."""
     make_schema(database, agreed.schema, ("table",))
     database.execute("ATTACH ? AS agreed", (str(agreed.path.absolute()),))

@@ -14,8 +14,8 @@ from urllib.parse import quote
 
 import apsw
 
-from dataplane.personaldb.schema import Table
-from dataplane.personaldb.values import Row, bound, equal, mark, name_of, rows_of, selected
+from anvil.personaldb.format.schema import Table
+from anvil.personaldb.format.values import Row, bound, equal, mark, name_of, rows_of, selected
 
 Tables = Mapping[str, Table]
 Result = TypeVar("Result")

@@ -14,13 +14,13 @@ from typing import Final
 
 import apsw
 
-from anvil_site.personaldb.agreed import DAMAGE, AgreedCopy, beside
-from anvil_site.personaldb.replay import Replay
-from anvil_site.personaldb.taking import open_live
-from dataplane.personaldb.entries import BadEntry, key_name
-from dataplane.personaldb.schema import NotShareable, Table, read_schema
-from dataplane.personaldb.tables import compare_with, difference
-from dataplane.personaldb.values import row_with_key
+from anvil.personaldb.engine.base_copy import DAMAGE, BaseCopy, beside
+from anvil.personaldb.engine.pull import open_live
+from anvil.personaldb.engine.replay import Replay
+from anvil.personaldb.format.entries import BadEntry, key_name
+from anvil.personaldb.format.schema import NotShareable, Table, read_schema
+from anvil.personaldb.format.tables import compare_with, difference
+from anvil.personaldb.format.values import row_with_key
 
 _NAMED: Final = 10
 """Rows that are not right."""
@@ -38,8 +38,8 @@ class Verified:
 
 
 def verify(path: Path) -> Verified:
-    """Raises `CommandFailed` where there is no agreed copy."""
-    with closing(AgreedCopy(beside(path))) as agreed:
+    """Raises `SyncError` where there is no agreed copy."""
+    with closing(BaseCopy(beside(path))) as agreed:
         faults: list[str] = []
         try:
             faults.extend(_faults(agreed))
@@ -50,7 +50,7 @@ def verify(path: Path) -> Verified:
         return Verified(agreed.head[0], tuple(agreed.keys), _unsent(path, agreed) if path.exists() else 0, ())
 
 
-def _unsent(path: Path, agreed: AgreedCopy) -> int:
+def _unsent(path: Path, agreed: BaseCopy) -> int:
     """In tables whose schema is as it was agreed."""
     with closing(open_live(path, agreed.path)) as live:
         same = {name for _, name, _ in _table_statements(live) & set(agreed.schema.statements)}
@@ -58,7 +58,7 @@ def _unsent(path: Path, agreed: AgreedCopy) -> int:
         return sum(1 for _ in apsw.Changeset.iter(changes))
 
 
-def _faults(agreed: AgreedCopy) -> Iterator[str]:
+def _faults(agreed: BaseCopy) -> Iterator[str]:
     for (text,) in list(agreed.database.execute("PRAGMA integrity_check(5)")):
         if text != "ok":
             yield f"{agreed.path}: {text}"
@@ -76,7 +76,7 @@ def _faults(agreed: AgreedCopy) -> Iterator[str]:
             yield from _wrong_rows(agreed, database)
 
 
-def _fault_of_chain(agreed: AgreedCopy, replay: Replay) -> str | None:
+def _fault_of_chain(agreed: BaseCopy, replay: Replay) -> str | None:
     """The first."""
     revoked, vouched = agreed.revoked, 0
     kinds = dict(list(agreed.database.execute("SELECT number, CAST(quote(kind) AS BLOB) FROM _anvil_entry")))
@@ -98,7 +98,7 @@ def _fault_of_chain(agreed: AgreedCopy, replay: Replay) -> str | None:
     return None
 
 
-def _wrong_rows(agreed: AgreedCopy, replayed: apsw.Connection) -> Iterator[str]:
+def _wrong_rows(agreed: BaseCopy, replayed: apsw.Connection) -> Iterator[str]:
     compare_with(replayed, agreed.path)
     count = 0
     for count, change in enumerate(apsw.Changeset.iter(difference(replayed, agreed.tables)), 1):

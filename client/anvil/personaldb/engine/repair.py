@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from anvil_site.personaldb.agreed import AgreedCopy
-from anvil_site.personaldb.group import DamagedPayloadError, Group
-from anvil_site.personaldb.merge import Conflict
-from dataplane.personaldb.entries import Kind, sha256
+from anvil.personaldb.engine.base_copy import BaseCopy
+from anvil.personaldb.engine.errors import DamagedPayloadError
+from anvil.personaldb.engine.merge import Conflict
+from anvil.personaldb.engine.remote import Group
+from anvil.personaldb.format.entries import Kind, sha256
 
 
 @dataclass
@@ -24,7 +25,7 @@ class Repair:
     """From the sync that precedes a new snapshot."""
 
 
-def repair_payloads(agreed: AgreedCopy, group: Group) -> Repair:
+def repair_payloads(agreed: BaseCopy, group: Group) -> Repair:
     """Check every payload object that devices need. Only the newest snapshot is needed."""
     result, newest_snapshot = Repair(), group.head().snapshot
     for statement in group.object_statements():

@@ -16,14 +16,14 @@ from typing import Final, NamedTuple
 
 import apsw
 
-from anvil_site.personaldb.agreed import AgreedCopy
-from anvil_site.personaldb.keyed import difference_by_keys
-from anvil_site.personaldb.pages import Image, joined, read, written
-from dataplane.personaldb.entries import Kind, read_statement
-from dataplane.personaldb.schema import NotShareable, Schema, read_schema
-from dataplane.personaldb.tables import BUSY_MILLISECONDS, Range, Tables, changes_in, difference
-from dataplane.personaldb.tables import joined as joined_changes
-from dataplane.personaldb.values import RawText, Row, name_of
+from anvil.personaldb.engine.base_copy import BaseCopy
+from anvil.personaldb.engine.keyed_changes import difference_by_keys
+from anvil.personaldb.engine.pages import Image, joined, read, written
+from anvil.personaldb.format.entries import Kind, read_statement
+from anvil.personaldb.format.schema import NotShareable, Schema, read_schema
+from anvil.personaldb.format.tables import BUSY_MILLISECONDS, Range, Tables, changes_in, difference
+from anvil.personaldb.format.tables import joined as joined_changes
+from anvil.personaldb.format.values import RawText, Row, name_of
 
 _CHECKPOINT_MILLISECONDS: Final = 200
 """So long a program may keep us from emptying the write-ahead log; then all rows are compared."""
@@ -49,7 +49,7 @@ class Touched(NamedTuple):
     """Primary keys, in both files."""
 
 
-def find_changes(live: apsw.Connection, agreed: AgreedCopy) -> Found:
+def find_changes(live: apsw.Connection, agreed: BaseCopy) -> Found:
     """`live` has the agreed copy attached. Raises `NotShareable` where a row cannot be synced."""
     with _still(live) as image:
         schema = read_schema(live)
@@ -99,7 +99,7 @@ def _still(live: apsw.Connection) -> Iterator[Image | None]:
         live.execute("ROLLBACK")
 
 
-def _touched(live: apsw.Connection, agreed: AgreedCopy, image: Image) -> tuple[dict[str, Touched | None] | None, bytes]:
+def _touched(live: apsw.Connection, agreed: BaseCopy, image: Image) -> tuple[dict[str, Touched | None] | None, bytes]:
     """By tables, and the digests of all pages. None: it cannot be told, or is too much to look at one by one."""
     roots = live.execute("SELECT name, rootpage FROM main.sqlite_schema WHERE rootpage > 0")
     trees = {name: image.tree(root) for name, root in [("sqlite_schema", 1), *roots]}

@@ -15,11 +15,11 @@ from typing import Any, Final
 
 import apsw
 
-from anvil_site.personaldb.referring import named_references, parents_first
-from anvil_site.personaldb.returning import Place, most_alike
-from anvil_site.personaldb.twins import refer_to_others
-from dataplane.personaldb.schema import Table
-from dataplane.personaldb.tables import (
+from anvil.personaldb.engine.implicit_references import named_references, parents_first
+from anvil.personaldb.engine.resurrected_rows import Place, most_alike
+from anvil.personaldb.engine.unique_conflicts import refer_to_others
+from anvil.personaldb.format.schema import Table
+from anvil.personaldb.format.tables import (
     Change,
     Reference,
     Tables,
@@ -34,7 +34,7 @@ from dataplane.personaldb.tables import (
     put_row,
     references,
 )
-from dataplane.personaldb.values import Row, equal, is_identical, name_of, selected
+from anvil.personaldb.format.values import Row, equal, is_identical, name_of, selected
 
 _LEFT_OUT: Final = "it breaks a constraint together with rows of others: left out"
 

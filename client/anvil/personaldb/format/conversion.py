@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import apsw
 
-from dataplane.personaldb.schema import NotShareable, Schema, make_schema, set_numbers, tables_of
-from dataplane.personaldb.values import name_of
+from anvil.personaldb.format.schema import NotShareable, Schema, make_schema, set_numbers, tables_of
+from anvil.personaldb.format.values import name_of
 
 _FORMER = "_anvil_former"
 

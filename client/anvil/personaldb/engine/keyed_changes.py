@@ -10,9 +10,9 @@ from collections.abc import Sequence
 
 import apsw
 
-from dataplane.personaldb.schema import Table
-from dataplane.personaldb.tables import Range, scratch
-from dataplane.personaldb.values import Row, name_of
+from anvil.personaldb.format.schema import Table
+from anvil.personaldb.format.tables import Range, scratch
+from anvil.personaldb.format.values import Row, name_of
 
 
 def difference_by_keys(

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
-from anvil_site.personaldb.group import Head, Received
-from dataplane.personaldb.entries import Kind, check_entry, check_payload, sha256
+from anvil.personaldb.engine.remote import Head, Received
+from anvil.personaldb.format.entries import Kind, check_entry, check_payload, sha256
 
 AT_ONCE: Final = 50
 """Entries of one thread. Their signatures are a third of what catching up costs, and leave the interpreter free."""

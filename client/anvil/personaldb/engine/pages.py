@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from dataplane.personaldb.tables import Range
+from anvil.personaldb.format.tables import Range
 
 LOWEST: Final = -(1 << 63)
 HIGHEST: Final = (1 << 63) - 1

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
-from dataplane.personaldb.tables import Reference, Tables
+from anvil.personaldb.format.tables import Reference, Tables
 
 _OF_BROWSERS: Final[Mapping[tuple[str, str], str]] = {
     ("downloads_url_chains", "id"): "downloads",

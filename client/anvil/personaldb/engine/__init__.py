@@ -1,0 +1,6 @@
+"""The sync engine behind `anvil personaldb` and `anvil.client.PersonalDB`.
+
+A program writes its SQLite file without knowing about the engine. Beside `notes.db` lies `notes.db-anvil`, the base
+copy, which holds the last agreed state. The engine sends the difference between the two. It opens both with apsw only,
+because two copies of SQLite in one process release each other's POSIX locks.
+"""

@@ -1,0 +1,15 @@
+"""The errors of the sync engine. Each message says what was wrong, with which value, and what to do."""
+
+from __future__ import annotations
+
+
+class SyncError(Exception):
+    """The base class of all failures that the engine and its transports report."""
+
+
+class AccessError(SyncError):
+    """The node rejects the credential or the bucket, so a retry would fail too."""
+
+
+class DamagedPayloadError(SyncError):
+    """The object of an entry is missing or has the wrong content."""

@@ -1,0 +1,59 @@
+"""`Group`: the requests that the engine sends to a node, independent of the transport."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Protocol
+
+from anvil.personaldb.format.entries import Kind, Statement
+
+
+@dataclass(frozen=True, slots=True)
+class Head:
+    group: str
+    index: int
+    hash: str
+    keys: Mapping[str, bytes]
+    """Public ones by their names."""
+    revoked: frozenset[str] = frozenset()
+    snapshot: int | None = None
+    """The newest entry with all rows."""
+
+
+@dataclass(frozen=True, slots=True)
+class Received:
+    """An entry as the node sent it: nothing of it is checked."""
+
+    statement: str
+    signature: bytes
+    payload: bytes
+    """Empty for snapshots, which only new devices need."""
+
+
+class Group(Protocol):
+    """Every method raises `SyncError` if the node refuses or does not answer."""
+
+    name: str
+    """BUCKET/GROUP."""
+
+    def create(self, schema: bytes) -> Head:
+        """Create the group with its first schema."""
+
+    def head(self) -> Head:
+        """Return the state of the group's log."""
+
+    def entries(self, after: int) -> tuple[Head, list[Received]]:
+        """Return the head and a batch of the entries that follow. The batch is empty beyond the head."""
+
+    def submit(self, index: int, previous: str, kind: Kind, payload: bytes) -> Received | None:
+        """Append an entry. Return None if another device appended one first."""
+
+    def upload(self, kind: Kind, payload: bytes) -> None:
+        """Store a payload as an object."""
+
+    def object_statements(self) -> Iterator[Statement]:
+        """Yield the statements of all entries whose payload is an object."""
+
+    def payload(self, statement: Statement) -> bytes:
+        """Download the object of an entry. Raises `DamagedPayloadError`."""
