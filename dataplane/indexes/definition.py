@@ -9,10 +9,11 @@ from typing import Any, Final
 from dataplane.errors import InvalidArgument
 from dataplane.indexes.field_values import KIND_OF_OWN, MAX_FIELDS, FieldKind
 from dataplane.indexes.filters import MAX_NAME, is_storable
+from dataplane.indexes.languages import DEFAULT_LANGUAGE, parse_language
 from dataplane.indexes.object_fields import OWN
 
 _MAX_CHARACTERS: Final = 1_024
-_MEMBERS: Final = ("prefix", "suffix", "fields", "fields_only")
+_MEMBERS: Final = ("prefix", "suffix", "fields", "fields_only", "language")
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +26,8 @@ class IndexDefinition:
     """The place of a field in here is its place in the index."""
     fields_only: bool = False
     """No object is read, and no words can be searched."""
+    language: str = DEFAULT_LANGUAGE
+    """The language by which words are stemmed."""
 
     def holds(self, key: str) -> bool:
         return key.startswith(self.prefix) and key.endswith(self.suffix)
@@ -35,7 +38,7 @@ class IndexDefinition:
 
     def document(self) -> dict[str, Any]:
         document = {"prefix": self.prefix, "suffix": self.suffix, "fields": dict(self.fields)}
-        return {**document, "fields_only": True} if self.fields_only else document
+        return {**document, "fields_only": True} if self.fields_only else {**document, "language": self.language}
 
 
 def parse_definition(document: object) -> IndexDefinition:
@@ -53,7 +56,8 @@ def parse_definition(document: object) -> IndexDefinition:
     fields_only = document.get("fields_only", False)
     if not isinstance(fields_only, bool) or (fields_only and not fields):
         raise InvalidArgument("fields_only", str(fields_only)[:64], "it is false, or true for an index that has fields")
-    return IndexDefinition(document.get("prefix", ""), document.get("suffix", ""), fields, fields_only)
+    language = parse_language(document.get("language", DEFAULT_LANGUAGE))
+    return IndexDefinition(document.get("prefix", ""), document.get("suffix", ""), fields, fields_only, language)
 
 
 def _fields(given: object) -> dict[str, FieldKind]:
