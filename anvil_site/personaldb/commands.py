@@ -1,4 +1,4 @@
-"""`anvil personaldb create`, `sync`, `watch`, `log`, `verify`, `repair`, `restore` and `project`: what they print."""
+"""The subcommands of `anvil personaldb`: their flags and their output."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.engine.conflicts import Policy
 from anvil.personaldb.engine.errors import SyncError
-from anvil.personaldb.engine.merge import Conflict, Policy
 from anvil.personaldb.engine.restore import Moment
 from anvil.personaldb.engine.sync import Report, SharedFile
 from anvil.personaldb.engine.verify import verify
 from anvil.personaldb.format.entries import Kind, read_statement
 from anvil.personaldb.format.tables import changes_in
-from anvil.personaldb.format.values import RawText
+from anvil_site.personaldb.conflict_commands import print_conflicts, run_conflicts
 from anvil_site.personaldb.http_group import HttpGroup
 from anvil_site.s3client.failures import CommandFailed, UsageMistaken
 from anvil_site.s3client.names import shown
@@ -38,7 +38,7 @@ def run(session: Session, arguments: Namespace) -> int | None:
 
 def _run(session: Session, arguments: Namespace) -> int | None:
     path = Path(arguments.file)
-    if arguments.verb in ("log", "verify", "repair", "restore") and not beside(path).exists():
+    if arguments.verb in ("log", "conflicts", "verify", "repair", "restore") and not beside(path).exists():
         raise CommandFailed(f"{path} belongs to no group: there is no {beside(path)}")
     match arguments.verb:
         case "create":
@@ -51,6 +51,8 @@ def _run(session: Session, arguments: Namespace) -> int | None:
             _watch(session, path, SharedFile(path, _group_of(session, path, arguments)), Policy(arguments.keep))
         case "log":
             _log(session, path, arguments.limit)
+        case "conflicts":
+            run_conflicts(session, path, arguments.clear)
         case "verify":
             return _verify(session, path)
         case "repair":
@@ -94,8 +96,7 @@ def _define(group: HttpGroup, definition: bytes) -> dict[str, Any]:
 
 def _repair(session: Session, path: Path, group: HttpGroup) -> None:
     result = SharedFile(path, group).repair()
-    for conflict in result.conflicts:
-        session.output.result(_line(conflict), conflict=_fields(conflict))
+    print_conflicts(session, result.conflicts)
     session.output.result(
         shown(f"{group.name}: objects checked: {result.checked}; repaired: {len(result.repaired)}"),
         checked=result.checked,
@@ -155,48 +156,18 @@ def _group(session: Session, text: str) -> HttpGroup:
 
 
 def _report(session: Session, path: Path, report: Report) -> None:
-    for conflict in report.conflicts:
-        session.output.result(_line(conflict), conflict=_fields(conflict))
+    print_conflicts(session, report.conflicts)
     sent = f"sent {readable_size(report.sent_bytes)}" if report.sent_bytes else "nothing to send"
     count = f"{report.received} change{'' if report.received == 1 else 's'} of others"
+    kept = f"; conflicts kept: {report.kept_conflicts} (`anvil personaldb conflicts`)" if report.kept_conflicts else ""
     session.output.done(
-        f"{path}: {count}, {sent}; at entry {report.index}",
+        f"{path}: {count}, {sent}; at entry {report.index}{kept}",
         file=str(path),
         received=report.received,
         sent_bytes=report.sent_bytes,
         index=report.index,
+        kept_conflicts=report.kept_conflicts,
     )
-
-
-def _line(conflict: Conflict) -> str:
-    place = f"{conflict.table} {', '.join(map(str, conflict.key))}" + (
-        f", {conflict.column}" if conflict.column else ""
-    )
-    values = ""
-    if conflict.column:
-        values = f": kept {conflict.kept!r}, dropped {conflict.dropped!r}"
-    elif conflict.dropped is not None:
-        values = f": {conflict.dropped!r}"
-    return shown(f"conflict in {place}: {conflict.what}{values}")
-
-
-def _fields(conflict: Conflict) -> dict[str, Any]:
-    values = {"kept": conflict.kept, "dropped": conflict.dropped}
-    return {
-        "table": conflict.table,
-        "key": [_plain(value) for value in conflict.key],
-        "column": conflict.column or None,
-        "what": conflict.what,
-        **{name: _plain(value) for name, value in values.items()},
-    }
-
-
-def _plain(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {name: _plain(one) for name, one in value.items()}
-    if isinstance(value, RawText):
-        return str(value)
-    return value.hex() if isinstance(value, bytes) else value
 
 
 def _log(session: Session, path: Path, limit: int) -> None:

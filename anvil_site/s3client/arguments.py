@@ -87,13 +87,14 @@ def _add_shared(own: dict[str, argparse.ArgumentParser]) -> None:
 
 
 def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:
-    names = "create|sync|watch|log|verify|repair|restore|project"
+    names = "create|sync|watch|conflicts|log|verify|repair|restore|project"
     verbs = personaldb.add_subparsers(dest="verb", required=True, metavar=names)
     own = {}
     for name, text in (
         ("create", "make a group that shares this file"),
         ("sync", "exchange changes with the group; makes the file where there is none"),
         ("watch", "sync whenever something changes, here or in the group, without end"),
+        ("conflicts", "print what merges on this device have dropped or renumbered"),
         ("log", "print what was agreed, and who changed it"),
         ("verify", "check the whole history and its certificates, offline"),
         ("repair", "upload the group's missing or damaged objects again from this device"),
@@ -111,6 +112,9 @@ def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:
         own[name].add_argument(
             "--keep", choices=("mine", "theirs"), default="mine", help="if others changed the same value; default: mine"
         )
+    own["conflicts"].add_argument(
+        "--clear", nargs="+", default=[], metavar="ID", help="remove these conflicts with their values, or `all`"
+    )
     own["log"].add_argument("--limit", type=int, default=100, metavar="N", help="the last N entries; default: 100")
     wanted = """a file with {"KEY": {"TABLE": {"columns": ["id"], "where": {"owner": "ann"}}}}; default: print them"""
     own["project"].add_argument("definition", nargs="?", help=wanted)

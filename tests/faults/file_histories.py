@@ -24,7 +24,7 @@ from unittest.mock import patch
 import apsw
 
 from anvil.personaldb.engine import sync
-from anvil.personaldb.engine.merge import Policy
+from anvil.personaldb.engine.conflicts import Policy
 from anvil.personaldb.engine.sync import SharedFile
 from anvil.personaldb.engine.verify import verify
 from anvil.personaldb.format import entries

@@ -12,7 +12,7 @@ import pytest
 pytest.importorskip("apsw")
 
 from anvil.personaldb.engine import sync
-from anvil.personaldb.engine.merge import Policy
+from anvil.personaldb.engine.conflicts import Policy
 from anvil.personaldb.engine.sync import Report, SharedFile
 from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import MemoryGroup

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import apsw
 
+from anvil.personaldb.engine.conflicts import Conflict, add_conflicts, read_conflict
 from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.engine.remote import Head, Received
 from anvil.personaldb.engine.resurrected_rows import Place, changed_in
@@ -69,6 +70,13 @@ class BaseCopy:
 
     def close(self) -> None:
         self.database.close()
+
+    def state(self, name: str) -> Any:
+        """Return a value that this device has stored for itself, or None."""
+        return self.database.execute("SELECT value FROM _anvil_state WHERE name = ?", (name,)).get
+
+    def set_state(self, name: str, value: int | str | None) -> None:
+        self.database.execute("INSERT OR REPLACE INTO _anvil_state VALUES (?, ?)", (name, value))
 
     @cached_property
     def schema(self) -> Schema:
@@ -133,8 +141,8 @@ class BaseCopy:
         """Rows that others have deleted and that are still to be sent again, since they were changed here."""
         last, _ = self.live_pages
         query = "SELECT document FROM _anvil_conflict WHERE entry > ?"
-        found = [json.loads(document) for (document,) in self.database.execute(query, (last,))]
-        return {(one["table"], tuple(one.get("new_key") or one["key"])) for one in found if one.get("brought_back")}
+        found = (read_conflict(document) for (document,) in self.database.execute(query, (last,)))
+        return {(one.table, one.new_key or one.key) for one in found if one.brought_back}
 
     def changed_since_equal(self) -> set[Place]:
         """By entries, since the live file was last as this one."""
@@ -172,7 +180,7 @@ class BaseCopy:
         ((entries,),) = list(self.database.execute("SELECT coalesce(sum(length(payload)), 0) FROM _anvil_entry"))
         return int(self.database.pragma("page_count")) * int(self.database.pragma("page_size")) - int(entries)
 
-    def append(self, entries: Sequence[Received], conflicts: Sequence[str] = ()) -> None:
+    def append(self, entries: Sequence[Received], conflicts: Sequence[Conflict] = ()) -> None:
         """The rows change with them."""
 
         def work() -> None:
@@ -187,8 +195,7 @@ class BaseCopy:
                     self._forget("schema")
                 add_entry(self.database, entry)
                 if conflicts and entry is entries[-1]:
-                    lost = [(statement.index, document) for document in conflicts]
-                    self.database.executemany("INSERT INTO _anvil_conflict (entry, document) VALUES (?, ?)", lost)
+                    add_conflicts(self.database, statement.index, conflicts)
             self.database.execute("DELETE FROM _anvil_state WHERE name LIKE 'sent%'")
 
         try:

@@ -8,13 +8,13 @@ Must not know: groups, files.
 
 from __future__ import annotations
 
-import enum
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 import apsw
 
+from anvil.personaldb.engine.conflicts import Conflict, Policy
 from anvil.personaldb.engine.implicit_references import named_references, parents_first
 from anvil.personaldb.engine.resurrected_rows import Place, most_alike
 from anvil.personaldb.engine.unique_conflicts import refer_to_others
@@ -37,26 +37,6 @@ from anvil.personaldb.format.tables import (
 from anvil.personaldb.format.values import Row, equal, is_identical, name_of, selected
 
 _LEFT_OUT: Final = "it breaks a constraint together with rows of others: left out"
-
-
-class Policy(enum.StrEnum):
-    """Whose value of a column stays."""
-
-    MINE = "mine"
-    THEIRS = "theirs"
-
-
-@dataclass(frozen=True, slots=True)
-class Conflict:
-    table: str
-    key: Row
-    what: str
-    column: str = ""
-    kept: Any = None
-    dropped: Any = None
-    brought_back: bool = False
-    """Others have deleted the row; from here they get it again."""
-    new_key: Row | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import fields
 from functools import cache, partial
 from itertools import groupby
 from pathlib import Path
@@ -17,8 +16,10 @@ from pathlib import Path
 import apsw
 
 from anvil.personaldb.engine.base_copy import BaseCopy
+from anvil.personaldb.engine.conflict_list import read_merge_marker
+from anvil.personaldb.engine.conflicts import Conflict, Policy, write_conflict
 from anvil.personaldb.engine.errors import SyncError
-from anvil.personaldb.engine.merge import Conflict, Past, Policy, merge
+from anvil.personaldb.engine.merge import Past, merge
 from anvil.personaldb.engine.remote import Received
 from anvil.personaldb.engine.resurrected_rows import returned_in
 from anvil.personaldb.format.conversion import convert
@@ -37,44 +38,28 @@ def open_live(path: Path, agreed: Path | None = None) -> apsw.Connection:
     return live
 
 
-def take(path: Path, agreed: BaseCopy, entries: Sequence[Received], policy: Policy) -> tuple[int, list[Conflict]]:
-    """Entries that follow the agreed head, whatever was interrupted before. How many were of others, and conflicts."""
+def take(path: Path, agreed: BaseCopy, entries: Sequence[Received], policy: Policy) -> int:
+    """Merge the entries that follow the agreed head, and return how many were changesets of others."""
     live = open_live(path)
     try:
         if agreed.tables and not read_schema(live).statements:
             raise SyncError(
                 f"{path} is empty, and was not when it was synced: remove it, and sync again to get all that was agreed"
             )
-        merged, lost = _merged_until(live)
+        merged, lost = read_merge_marker(live)
         known = [entry for entry in entries if read_statement(entry.statement).index <= merged]
         if not known and entries and _is_own(agreed, entries[0]):
             known = [entries[0]]
         if known:
-            agreed.append(known, lost)
-        conflicts: list[Conflict] = []
+            agreed.append(known, lost if read_statement(known[-1].statement).index == merged else ())
         new = entries[len(known) :]
         for segment in _segments(new):
-            found = _bring_in(live, path, agreed, segment, policy)
-            agreed.append(segment, _documents(found))
-            conflicts += found
+            agreed.append(segment, _bring_in(live, path, agreed, segment, policy))
         if agreed.head[0] >= merged:
             live.execute("DROP TABLE IF EXISTS main._anvil_merged")
-        return sum(map(_is_changeset, new)), conflicts
+        return sum(map(_is_changeset, new))
     finally:
         live.close()
-
-
-def _merged_until(live: apsw.Connection) -> tuple[int, list[str]]:
-    """The last entry that the live file has, if the agreed copy could not be told; and conflicts of then."""
-    if not list(live.execute("SELECT 1 FROM main.sqlite_schema WHERE name = '_anvil_merged'")):
-        return 0, []
-    ((number, *conflicts),) = list(live.execute("SELECT * FROM main._anvil_merged"))
-    return int(number), [document for documents in conflicts for document in json.loads(documents)]
-
-
-def _documents(conflicts: Sequence[Conflict]) -> list[str]:
-    names = [field.name for field in fields(Conflict)]
-    return [json.dumps({name: getattr(one, name) for name in names}, default=repr) for one in conflicts]
 
 
 def _is_own(agreed: BaseCopy, entry: Received) -> bool:
@@ -145,7 +130,7 @@ def _merge(
 
     def work() -> list[Conflict]:
         conflicts = merging(live, tables_of(live), theirs)
-        _mark(live, number, _documents(conflicts))
+        _mark(live, number, conflicts)
         return conflicts
 
     try:
@@ -154,11 +139,11 @@ def _merge(
         live.close()
 
 
-def _mark(live: apsw.Connection, number: int, conflicts: Sequence[str] = ()) -> None:
+def _mark(live: apsw.Connection, number: int, conflicts: Sequence[Conflict] = ()) -> None:
+    """Record in the live file's transaction how far it is merged, and with which conflicts."""
+    documents = json.dumps([write_conflict(conflict) for conflict in conflicts])
     live.execute("DROP TABLE IF EXISTS main._anvil_merged")
-    live.execute(
-        "CREATE TABLE main._anvil_merged AS SELECT ? AS number, ? AS conflicts", (number, json.dumps(conflicts))
-    )
+    live.execute("CREATE TABLE main._anvil_merged AS SELECT ? AS number, ? AS conflicts", (number, documents))
 
 
 def _translated(agreed: BaseCopy, theirs: bytes, schema: Schema, former: Path) -> bytes:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from anvil.personaldb.engine.base_copy import BaseCopy
+from anvil.personaldb.engine.conflicts import Conflict
 from anvil.personaldb.engine.errors import DamagedPayloadError
-from anvil.personaldb.engine.merge import Conflict
 from anvil.personaldb.engine.remote import Group
 from anvil.personaldb.format.entries import Kind, sha256
 

@@ -21,10 +21,11 @@ from anvil.personaldb.engine.base_copy import (
     make_live_file,
     snapshot_of,
 )
+from anvil.personaldb.engine.conflict_list import count_conflicts, start_reporting, take_unreported
+from anvil.personaldb.engine.conflicts import Conflict, Policy
 from anvil.personaldb.engine.entry_checks import check_following
 from anvil.personaldb.engine.errors import AccessError, SyncError
 from anvil.personaldb.engine.local_changes import find_changes
-from anvil.personaldb.engine.merge import Conflict, Policy
 from anvil.personaldb.engine.pull import open_live, take
 from anvil.personaldb.engine.remote import Group, Head, Received
 from anvil.personaldb.engine.repair import Repair, repair_payloads
@@ -62,6 +63,9 @@ class Report:
     sent_bytes: int = 0
     index: int = 0
     conflicts: list[Conflict] = field(default_factory=list)
+    """Those that no earlier sync has reported."""
+    kept_conflicts: int = 0
+    """The length of the file's conflict list."""
 
 
 class SharedFile:
@@ -166,12 +170,14 @@ class SharedFile:
         report = Report()
         agreed = BaseCopy(beside(self._path))
         try:
+            start_reporting(agreed)
             for _ in range(_ATTEMPTS):
                 self._receive(agreed, report, policy)
                 if (sent := self._send(agreed)) is not None:
                     if sent:
                         self._make_snapshot_if_due(agreed)
                     report.sent_bytes, report.index = sent, agreed.head[0]
+                    report.conflicts, report.kept_conflicts = take_unreported(agreed), count_conflicts(agreed)
                     return report
         finally:
             agreed.close()
@@ -198,9 +204,7 @@ class SharedFile:
                     continue
                 make_live_file(self._path, agreed)
             is_last = not entries or read_statement(entries[-1].statement).index == head.index
-            received, conflicts = take(self._path, agreed, entries, policy)
-            report.received += received
-            report.conflicts += conflicts
+            report.received += take(self._path, agreed, entries, policy)
             if is_last:
                 return
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 import apsw
@@ -62,6 +62,8 @@ class Schema:
     """Kind, name and SQL of each table, index, view and trigger."""
     user_version: int
     application_id: int
+    references: tuple[tuple[str, str, str], ...] = field(default=(), compare=False)
+    """Declared by users: a table, a column, and the table that it refers to, or "" for none. The file has no copy."""
 
     def document(self) -> bytes:
         fields = {
@@ -69,6 +71,7 @@ class Schema:
             "statements": [list(statement) for statement in self.statements],
             "user_version": self.user_version,
             "application_id": self.application_id,
+            **({"references": self.references} if self.references else {}),
         }
         return json.dumps(fields, ensure_ascii=False, separators=(",", ":")).encode()
 
@@ -80,7 +83,8 @@ def read_document(data: bytes) -> Schema:
         if fields["format"] != FORMAT:
             raise NotShareable(f"the schema has the format {fields['format']!r}; this version knows {FORMAT}")
         statements = tuple((str(kind), str(name), str(sql)) for kind, name, sql in fields["statements"])
-        return Schema(statements, int(fields["user_version"]), int(fields["application_id"]))
+        declared = tuple((str(name), str(column), str(parent)) for name, column, parent in fields.get("references", ()))
+        return Schema(statements, int(fields["user_version"]), int(fields["application_id"]), references=declared)
     except (KeyError, TypeError, ValueError, RecursionError) as error:
         if isinstance(error, NotShareable):
             raise
