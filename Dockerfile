@@ -18,7 +18,7 @@ RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes \
 COPY pyproject.toml README.md LICENSE manage.py setup.py ./
 COPY anvil anvil
 COPY anvil_site anvil_site
-COPY client/anvil/personaldb client/anvil/personaldb
+COPY client/anvil client/anvil
 COPY control control
 COPY dataplane dataplane
 COPY gossip gossip

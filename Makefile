@@ -104,6 +104,7 @@ check: $(DEV_STAMP) ## Style, types, import rules, migrations, system checks, ti
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy $(PACKAGES) client/anvil docs/generator tests/performance/bench
 	$(BIN)/lint-imports --no-cache
+	cd client && ../$(BIN)/lint-imports --no-cache
 	$(BIN)/python -W ignore::RuntimeWarning manage.py makemigrations --check --dry-run
 	$(BIN)/python manage.py check
 	$(BIN)/pytest -q tests/tidy

@@ -6,11 +6,11 @@ from setuptools import Extension, find_namespace_packages, find_packages, setup
 
 OWN = ("anvil", "anvil_site", "control", "dataplane", "gossip", "s3gateway")
 LAUNCHER = "anvil_site.launcher"
-SHARED = "anvil.personaldb"
-"""The part of the client's distribution that the server uses too."""
+SHARED = ("anvil.personaldb", "anvil.s3")
+"""The parts of the client's distribution that the server uses too."""
 
 found = find_packages(include=[pattern for name in OWN for pattern in (name, f"{name}.*")], exclude=[LAUNCHER])
-found += find_namespace_packages("client", include=[SHARED, f"{SHARED}.*"], exclude=["*.__pycache__"])
+found += find_namespace_packages("client", include=[f"{name}*" for name in SHARED], exclude=["*.__pycache__"])
 # Without a C compiler they are left out, and larger objects take more processor time.
 native = [
     Extension(
@@ -30,7 +30,7 @@ setup(
     packages=["anvil_store", *(f"anvil_store.{name}" for name in found)],
     package_dir={
         "anvil_store": LAUNCHER.replace(".", "/"),
-        f"anvil_store.{SHARED}": "client/" + SHARED.replace(".", "/"),
+        **{f"anvil_store.{name}": "client/" + name.replace(".", "/") for name in SHARED},
         **{f"anvil_store.{name}": name for name in OWN},
     },
     package_data={"": ["py.typed", "*.proto", "*.c", "templates/**/*", "static/**/*"]},

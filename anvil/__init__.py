@@ -1,6 +1,6 @@
-"""Gives the server its own copy of `anvil.personaldb`, whichever version of the client is installed beside it.
+"""Gives the server its own copy of `anvil.personaldb` and `anvil.s3`, whichever client is installed beside it.
 
-The server's wheel has that package in this directory (see setup.py). A checkout has it in client/anvil.
+The server's wheel has those packages in this directory (see setup.py). A checkout has them in client/anvil.
 """
 
 from __future__ import annotations

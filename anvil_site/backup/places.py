@@ -8,15 +8,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
+from anvil.s3.connection import Connection
+from anvil.s3.endpoints import Endpoint, endpoint_of_environment, read_aliases
+from anvil.s3.failures import UsageMistaken
+from anvil.s3.request_signing import Credential
 from anvil_site.backup.s3_target import S3Target
 from anvil_site.backup.target import FolderTarget, Target
-from anvil_site.s3client.connection import Connection
-from anvil_site.s3client.endpoints import Endpoint, endpoint_of_environment, read_aliases
-from anvil_site.s3client.failures import UsageMistaken
 from anvil_site.s3client.places import ENVIRONMENT, Local, location
 from anvil_site.s3client.store import Place, Store
 from control.backup_place import BackupPlace
-from dataplane.crypto.request_signing import Credential
 
 
 def parse_place(text: str, environment: Mapping[str, str]) -> BackupPlace:

@@ -10,8 +10,8 @@ import hashlib
 from collections.abc import Iterator
 from typing import Final
 
+from anvil.s3.failures import CommandFailed, NotThere
 from anvil_site.backup.target import BackupFailed, DamagedFile, Entry, Writing
-from anvil_site.s3client.failures import CommandFailed, NotThere
 from anvil_site.s3client.store import Place, Store, StoredPart, Upload
 
 PART_BYTES: Final = 16 << 20

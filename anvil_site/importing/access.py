@@ -6,13 +6,13 @@ from dataclasses import replace
 from itertools import islice
 from typing import Final
 
+from anvil.s3.connection import Connection
+from anvil.s3.failures import CommandFailed, Refused
 from anvil_site.importing.context import Context
 from anvil_site.importing.documents import element, equivalent, read_text, read_xml, xml_text
 from anvil_site.importing.policies import Policy, Statement, statement_name, translate_policy
 from anvil_site.importing.report import ConflictError, Outcome
 from anvil_site.importing.settings import Settings
-from anvil_site.s3client.connection import Connection
-from anvil_site.s3client.failures import CommandFailed, Refused
 from anvil_site.s3client.store import Place, Store
 
 _BLOCK: Final = "publicAccessBlock"

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Final
 
+from anvil.s3.failures import CommandFailed, Hopeless, Refused
 from anvil_site.importing import omissions
 from anvil_site.importing.access import AccessRules
 from anvil_site.importing.context import Context, Options
@@ -17,7 +18,6 @@ from anvil_site.importing.keys import BucketFacts, KeySync
 from anvil_site.importing.listing import list_versions, source_versions
 from anvil_site.importing.report import Outcome, Report
 from anvil_site.importing.settings import PLAIN_SETTINGS, Settings
-from anvil_site.s3client.failures import CommandFailed, Hopeless, Refused
 from anvil_site.s3client.names import shown
 from anvil_site.s3client.output import Output
 from anvil_site.s3client.store import Place, Store, document_of

@@ -11,6 +11,8 @@ from functools import partial
 from itertools import takewhile
 from typing import Final
 
+from anvil.s3.connection import Body, Reply
+from anvil.s3.failures import CommandFailed, Hopeless, NotThere, Refused
 from anvil_site.importing.attributes import Attributes
 from anvil_site.importing.context import Context
 from anvil_site.importing.documents import content_md5
@@ -18,8 +20,6 @@ from anvil_site.importing.encryption import SSE, Encryption, uses_kms
 from anvil_site.importing.listing import Version, list_versions
 from anvil_site.importing.object_headers import LINK, Checksum, checksum_of, is_supported, stored_headers, text_of
 from anvil_site.importing.reading import BLOCK_BYTES, WITH_CHECKSUM, Part, Reader, part_count
-from anvil_site.s3client.connection import Body, Reply
-from anvil_site.s3client.failures import CommandFailed, Hopeless, NotThere, Refused
 from anvil_site.s3client.part_plan import spans
 from anvil_site.s3client.store import StoredPart, Upload, described
 from anvil_site.s3client.transfers.download import is_md5

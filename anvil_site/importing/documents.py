@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Element, SubElement, tostring
 
 from defusedxml import DefusedXmlException, ElementTree
 
-from anvil_site.s3client.failures import CommandFailed, Refused
+from anvil.s3.failures import CommandFailed, Refused
 from anvil_site.s3client.store import Store
 
 _NO_OBJECT: Final = ("NoSuchBucket", "NoSuchKey", "NoSuchVersion")

@@ -6,11 +6,11 @@ import threading
 from typing import Final
 from xml.etree.ElementTree import Element
 
+from anvil.s3.connection import Reply
+from anvil.s3.failures import Refused
 from anvil_site.importing.context import Context
 from anvil_site.importing.documents import element, read_xml, xml_text
 from anvil_site.importing.report import Outcome
-from anvil_site.s3client.connection import Reply
-from anvil_site.s3client.failures import Refused
 from anvil_site.s3client.store import Place
 
 SSE: Final = "x-amz-server-side-encryption"

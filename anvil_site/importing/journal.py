@@ -19,9 +19,9 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
+from anvil.s3.failures import Hopeless
 from anvil_site.importing.attributes import Attributes
 from anvil_site.importing.listing import TICK, SourceVersion, Version
-from anvil_site.s3client.failures import Hopeless
 from anvil_site.s3client.store import Place, Store
 from dataplane.guards import Observed
 

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from email.utils import format_datetime
 
+from anvil.s3.failures import CommandFailed, NotThere, Refused
 from anvil_site.importing.attributes import NAMES, Attributes, extends, read_attributes, write_attribute
 from anvil_site.importing.context import Context
 from anvil_site.importing.copying import Copier
@@ -19,7 +20,6 @@ from anvil_site.importing.listing import NULL, TICK, SourceVersion, Version
 from anvil_site.importing.omissions import Omissions
 from anvil_site.importing.reading import Reader
 from anvil_site.importing.report import ConflictError, Outcome
-from anvil_site.s3client.failures import CommandFailed, NotThere, Refused
 from dataplane.contracts import NULL_VERSION
 from dataplane.guards import ImportedVersion
 from dataplane.metadata.versions.version_ids import created_of

@@ -9,7 +9,7 @@ from itertools import groupby
 from typing import Any, Final
 from urllib.parse import unquote_plus
 
-from anvil_site.s3client.failures import CommandFailed, Refused
+from anvil.s3.failures import CommandFailed, Refused
 from anvil_site.s3client.store import Place, Store, document_of
 from dataplane.guards import Observed
 from dataplane.metadata.versions.version_ids import can_keep, created_of, derived_id

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from anvil_site.s3client.connection import Reply
+from anvil.s3.connection import Reply
 from dataplane.contracts import STORAGE_CLASSES, ChecksumAlgorithm
 
 LINK: Final = "x-amz-meta-anvil-link"

@@ -6,11 +6,11 @@ import json
 from typing import Final
 from xml.etree.ElementTree import Element
 
+from anvil.s3.failures import Hopeless, Refused
 from anvil_site.importing.context import Context
 from anvil_site.importing.documents import read_xml
 from anvil_site.importing.listing import Version
 from anvil_site.importing.report import Outcome
-from anvil_site.s3client.failures import Hopeless, Refused
 
 _NOT_COPIED: Final = {
     "notification": ("*/Event", "its receivers belong to the source"),

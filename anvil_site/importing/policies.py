@@ -7,7 +7,7 @@ import re
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from anvil_site.s3client.failures import CommandFailed
+from anvil.s3.failures import CommandFailed
 
 Statement = dict[str, Any]
 

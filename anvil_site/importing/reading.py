@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from http.client import HTTPResponse
 from typing import Final, NamedTuple
 
+from anvil.s3.connection import Reply
+from anvil.s3.failures import CommandFailed, Hopeless, Refused
 from anvil_site.importing.listing import Version
 from anvil_site.importing.object_headers import Checksum, checksum_of
-from anvil_site.s3client.connection import Reply
-from anvil_site.s3client.failures import CommandFailed, Hopeless, Refused
 from anvil_site.s3client.part_plan import MOST_PARTS, Span
 from anvil_site.s3client.store import Store
 from anvil_site.s3client.transfers.workers import Workers

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from anvil_site.s3client.failures import CommandFailed, Hopeless
+from anvil.s3.failures import CommandFailed, Hopeless
 from anvil_site.s3client.names import shown
 from anvil_site.s3client.output import Output
 

@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Final, TypeVar
 from xml.etree.ElementTree import Element
 
+from anvil.s3.failures import Refused
 from anvil_site.importing.context import Context
 from anvil_site.importing.documents import canonical, element, equivalent, parse, read_text, read_xml, write, xml_text
 from anvil_site.importing.encryption import default_text
@@ -15,7 +16,6 @@ from anvil_site.importing.journal import SettingRecord
 from anvil_site.importing.lifecycle import lifecycle_text, rule_name, translate_rules
 from anvil_site.importing.listing import list_versions
 from anvil_site.importing.report import ConflictError, Outcome
-from anvil_site.s3client.failures import Refused
 from anvil_site.s3client.store import Place, Store
 
 Part = TypeVar("Part")

@@ -61,8 +61,8 @@ def target_of(text: str) -> Target:
 
 def place_of(text: str) -> BackupPlace:
     """Raises `CommandError`."""
+    from anvil.s3.failures import CommandFailed
     from anvil_site.backup.places import parse_place
-    from anvil_site.s3client.failures import CommandFailed
 
     try:
         return parse_place(text, os.environ)

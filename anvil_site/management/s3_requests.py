@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from django.core.management.base import CommandError
 
-from anvil_site.s3client.connection import Connection
-from anvil_site.s3client.endpoints import Endpoint, endpoint_of_environment
-from anvil_site.s3client.failures import USAGE, CommandFailed
+from anvil.s3.connection import Connection
+from anvil.s3.endpoints import Endpoint, endpoint_of_environment
+from anvil.s3.failures import USAGE, CommandFailed
 
 Caller = Endpoint
 _SCHEME: Final = "s3://"

@@ -11,8 +11,8 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from anvil_site.s3client.connection import Connection, refusal
-from anvil_site.s3client.endpoints import Endpoint
+from anvil.s3.connection import Connection, refusal
+from anvil.s3.endpoints import Endpoint
 
 PAUSES_SECONDS: Final = (0.5, 1.0, 2.0, 5.0)
 """Before each attempt to go on; the last one is repeated."""

@@ -6,6 +6,7 @@ import asyncio
 from functools import partial
 from typing import Final
 
+from anvil.s3.request_signing import Credential
 from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.remote_bucket import S3Bucket
 from anvil_site.node.remote_requests import BucketRequests
@@ -13,7 +14,6 @@ from anvil_site.node.remote_store import Endpoint, RemoteStores
 from control.deployment import installed
 from control.subscriptions import open_remote
 from dataplane.contracts import BucketRecord
-from dataplane.crypto.request_signing import Credential
 from dataplane.jobs.replication_attempt import DestinationDownError
 from dataplane.lifecycle.replication import ReplicationRule
 

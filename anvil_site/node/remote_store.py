@@ -17,7 +17,7 @@ import aiohttp
 from defusedxml import DefusedXmlException, ElementTree
 from yarl import URL
 
-from dataplane.crypto.request_signing import (
+from anvil.s3.request_signing import (
     UNSIGNED_PAYLOAD,
     Credential,
     encoded_path,

@@ -1,1 +1,1 @@
-"""`anvil personaldb`: the commands and their HTTP transport. The sync engine is `anvil.personaldb.engine`."""
+"""The `anvil personaldb` commands. The sync engine is `anvil.personaldb.engine`."""

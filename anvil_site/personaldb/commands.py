@@ -12,14 +12,14 @@ from typing import Any, Final
 from anvil.personaldb.engine.base_copy import BaseCopy, beside
 from anvil.personaldb.engine.conflicts import Policy
 from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.http_group import HttpGroup
 from anvil.personaldb.engine.restore import Moment
 from anvil.personaldb.engine.sync import Report, SharedFile
 from anvil.personaldb.engine.verify import verify
 from anvil.personaldb.format.entries import Kind, read_statement
 from anvil.personaldb.format.tables import changes_in
+from anvil.s3.failures import CommandFailed, UsageMistaken
 from anvil_site.personaldb.conflict_commands import print_conflicts, run_conflicts
-from anvil_site.personaldb.http_group import HttpGroup
-from anvil_site.s3client.failures import CommandFailed, UsageMistaken
 from anvil_site.s3client.names import shown
 from anvil_site.s3client.output import readable_size
 from anvil_site.s3client.session import Session

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from anvil.personaldb.engine.conflict_list import clear_conflicts, list_conflicts
 from anvil.personaldb.engine.conflicts import Conflict, conflict_fields
-from anvil_site.s3client.failures import UsageMistaken
+from anvil.s3.failures import UsageMistaken
 from anvil_site.s3client.names import shown
 from anvil_site.s3client.session import Session
 

@@ -1,6 +1,6 @@
 """`anvil cp`, `ls`, `sync` and the other commands of people who use a store: Anvil or any other that speaks S3.
 
-Imports nothing of the server but how requests are signed, so that a command costs a fraction of a second.
+Imports nothing of the server, so that a command costs a fraction of a second.
 """
 
 from __future__ import annotations

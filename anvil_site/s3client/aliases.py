@@ -7,7 +7,7 @@ from argparse import Namespace
 from collections.abc import Mapping
 from getpass import getpass
 
-from anvil_site.s3client.endpoints import (
+from anvil.s3.endpoints import (
     DEFAULT_REGION,
     Endpoint,
     checked_alias,
@@ -15,8 +15,8 @@ from anvil_site.s3client.endpoints import (
     read_aliases,
     write_aliases,
 )
-from anvil_site.s3client.failures import CommandFailed, UsageMistaken
-from dataplane.crypto.request_signing import Credential
+from anvil.s3.failures import CommandFailed, UsageMistaken
+from anvil.s3.request_signing import Credential
 
 
 def change_aliases(environment: Mapping[str, str], arguments: Namespace) -> None:

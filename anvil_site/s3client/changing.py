@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from functools import partial
 from itertools import chain
 
+from anvil.s3.failures import CommandFailed, UsageMistaken
 from anvil_site.s3client.copier import Copier, Task
 from anvil_site.s3client.copying import copy_all, copy_stream
-from anvil_site.s3client.failures import CommandFailed, UsageMistaken
 from anvil_site.s3client.names import other_spellings, shown
 from anvil_site.s3client.patterns import Chosen
 from anvil_site.s3client.places import STREAM, Remote

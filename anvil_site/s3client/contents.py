@@ -7,10 +7,10 @@ from dataclasses import replace
 from pathlib import Path
 from urllib.parse import unquote
 
+from anvil.s3.connection import Reply
+from anvil.s3.failures import Hopeless, Refused
 from anvil_site.s3client import checksums
 from anvil_site.s3client.comparison import Entry
-from anvil_site.s3client.connection import Reply
-from anvil_site.s3client.failures import Hopeless, Refused
 from anvil_site.s3client.part_plan import Span, spans
 from anvil_site.s3client.places import Local, Location
 from anvil_site.s3client.session import Session

@@ -13,9 +13,9 @@ from functools import lru_cache, partial
 from pathlib import Path
 from typing import Final
 
+from anvil.s3.connection import Reply
+from anvil.s3.failures import CommandFailed, Hopeless, NotThere, Refused, UsageMistaken
 from anvil_site.s3client.comparison import Entry
-from anvil_site.s3client.connection import Reply
-from anvil_site.s3client.failures import CommandFailed, Hopeless, NotThere, Refused, UsageMistaken
 from anvil_site.s3client.identity import refuse_overlap, refuse_same_object, version_of
 from anvil_site.s3client.names import as_path, key_of, shown
 from anvil_site.s3client.places import Local, Location, Remote

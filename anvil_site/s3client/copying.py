@@ -8,9 +8,9 @@ from functools import partial
 from itertools import chain, pairwise
 from pathlib import Path
 
+from anvil.s3.failures import CommandFailed, UsageMistaken
 from anvil_site.s3client.comparison import Entry
 from anvil_site.s3client.copier import Copier, Task, below, content_type_of
-from anvil_site.s3client.failures import CommandFailed, UsageMistaken
 from anvil_site.s3client.names import shown
 from anvil_site.s3client.patterns import Chosen
 from anvil_site.s3client.places import STREAM, Local, Location, Remote

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from anvil_site.s3client.connection import Reply
-from anvil_site.s3client.failures import CommandFailed, Hopeless, NotThere, Refused, UsageMistaken
+from anvil.s3.connection import Reply
+from anvil.s3.failures import CommandFailed, Hopeless, NotThere, Refused, UsageMistaken
 from anvil_site.s3client.names import as_path, shown
 from anvil_site.s3client.places import Remote
 from anvil_site.s3client.session import Session

@@ -8,9 +8,9 @@ from argparse import Namespace
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
+from anvil.s3.failures import CommandFailed, UsageMistaken
 from anvil_site.s3client.comparison import pairs
 from anvil_site.s3client.contents import Side, followed, same_content
-from anvil_site.s3client.failures import CommandFailed, UsageMistaken
 from anvil_site.s3client.names import shown
 from anvil_site.s3client.output import readable_size
 from anvil_site.s3client.patterns import Chosen

@@ -11,8 +11,8 @@ from argparse import ArgumentParser, Namespace, _SubParsersAction
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
+from anvil.s3.failures import FAILED, CommandFailed
 from anvil_site.s3client.arguments import parser
-from anvil_site.s3client.failures import FAILED, CommandFailed
 from anvil_site.s3client.names import shown
 from anvil_site.s3client.patterns import Chosen
 

@@ -10,7 +10,7 @@ import posixpath
 import unicodedata
 from typing import Final
 
-from anvil_site.s3client.failures import CommandFailed
+from anvil.s3.failures import CommandFailed
 
 MOST_KEY_BYTES: Final = 1024
 _MOST_NAME_BYTES: Final = 255

@@ -8,7 +8,7 @@ from fnmatch import translate
 from typing import Final, NamedTuple
 from unicodedata import normalize
 
-from anvil_site.s3client.failures import UsageMistaken
+from anvil.s3.failures import UsageMistaken
 
 _ANCHOR: Final = re.compile(r"(?:\.?/)+")
 _ARBITRARY_NAME: Final = "\0/\0"

@@ -6,7 +6,7 @@ from collections.abc import Container
 from dataclasses import dataclass
 from typing import Final
 
-from anvil_site.s3client.failures import UsageMistaken
+from anvil.s3.failures import UsageMistaken
 from anvil_site.s3client.store import Place
 
 STREAM: Final = "-"

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from typing import Final, TypeVar
 
+from anvil.s3.failures import CommandFailed, Hopeless, Refused
 from anvil_site.s3client.comparison import Entry
-from anvil_site.s3client.failures import CommandFailed, Hopeless, Refused
 from anvil_site.s3client.names import shown
 from anvil_site.s3client.output import Output
 from anvil_site.s3client.places import Remote

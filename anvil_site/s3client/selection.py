@@ -6,7 +6,7 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_site.s3client.failures import UsageMistaken
+from anvil.s3.failures import UsageMistaken
 from anvil_site.s3client.names import shown
 from anvil_site.s3client.patterns import Chosen
 from anvil_site.s3client.places import Local, Location

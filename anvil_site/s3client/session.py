@@ -7,10 +7,10 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from anvil.s3.connection import Connection
+from anvil.s3.endpoints import Endpoint, endpoint_of_environment, read_aliases
+from anvil.s3.failures import CommandFailed, UsageMistaken
 from anvil_site.s3client.comparison import Entry
-from anvil_site.s3client.connection import Connection
-from anvil_site.s3client.endpoints import Endpoint, endpoint_of_environment, read_aliases
-from anvil_site.s3client.failures import CommandFailed, UsageMistaken
 from anvil_site.s3client.names import other_spellings, shown
 from anvil_site.s3client.output import Output
 from anvil_site.s3client.patterns import Chosen

@@ -9,8 +9,8 @@ import sqlite3
 from collections.abc import Iterable, Iterator
 from typing import Self
 
+from anvil.s3.failures import CommandFailed
 from anvil_site.s3client.comparison import Entry
-from anvil_site.s3client.failures import CommandFailed
 
 
 class Spool:

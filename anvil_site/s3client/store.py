@@ -18,10 +18,10 @@ from xml.etree.ElementTree import fromstring
 
 from defusedxml import ElementTree
 
+from anvil.s3.connection import Body, Connection, Reply
+from anvil.s3.endpoints import DEFAULT_REGION
+from anvil.s3.failures import CommandFailed, NotThere, Refused
 from anvil_site.s3client.checksums import content_md5
-from anvil_site.s3client.connection import Body, Connection, Reply
-from anvil_site.s3client.endpoints import DEFAULT_REGION
-from anvil_site.s3client.failures import CommandFailed, NotThere, Refused
 from anvil_site.s3client.names import as_path
 from anvil_site.s3client.part_plan import Span
 

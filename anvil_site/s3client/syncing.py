@@ -11,10 +11,10 @@ from itertools import dropwhile
 from pathlib import Path
 from typing import Final
 
+from anvil.s3.failures import CommandFailed
 from anvil_site.s3client.comparison import Entry, Pair, is_newer, is_same_second, pairs
 from anvil_site.s3client.contents import followed, link_target, same_content
 from anvil_site.s3client.copier import Copier, Task, below
-from anvil_site.s3client.failures import CommandFailed
 from anvil_site.s3client.names import parents, shown
 from anvil_site.s3client.patterns import Chosen
 from anvil_site.s3client.places import Local, Location, Remote

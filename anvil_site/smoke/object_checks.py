@@ -9,7 +9,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from anvil_site.s3client.failures import NotThere, Refused
+from anvil.s3.failures import NotThere, Refused
 from anvil_site.s3client.store import Place
 from anvil_site.smoke.outcomes import CheckFailed, NotConfigured
 from anvil_site.smoke.signed_requests import put_in_signed_chunks
@@ -91,9 +91,9 @@ def personal_databases(trial: Trial) -> str:
     if find_spec("apsw") is None:
         raise NotConfigured("needs the package apsw on the nodes: pip install 'anvil-store[personaldb]'")
     from anvil.personaldb.engine.errors import SyncError  # noqa: PLC0415
+    from anvil.personaldb.engine.http_group import HttpGroup  # noqa: PLC0415 - an extra
     from anvil.personaldb.engine.sync import SharedFile  # noqa: PLC0415
     from anvil.personaldb.engine.verify import verify  # noqa: PLC0415
-    from anvil_site.personaldb.http_group import HttpGroup  # noqa: PLC0415 - an extra
 
     with TemporaryDirectory(prefix="anvil-smoke-") as folder:
         path = Path(folder) / "notes.db"

@@ -15,8 +15,8 @@ from typing import Any, Final
 
 from django.core.management.base import CommandError
 
+from anvil.s3.failures import CommandFailed
 from anvil_site.backup.target import BackupFailed
-from anvil_site.s3client.failures import CommandFailed
 from dataplane.errors import DomainError
 
 CHECK_SECONDS: Final = 60.0

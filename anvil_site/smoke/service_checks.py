@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from django.db.models.functions import Now
 
+from anvil.s3.failures import NotThere, Refused
 from anvil_site.backup.instant import one_instant
 from anvil_site.backup.tables import tables_of
 from anvil_site.configuration.option_sources import load_options
@@ -19,7 +20,6 @@ from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import GLOBAL_ALIAS
 from anvil_site.management.s3_requests import ask
 from anvil_site.management.watch_client import Told, WatchRefused, follow
-from anvil_site.s3client.failures import NotThere, Refused
 from anvil_site.s3client.store import Place, Store
 from anvil_site.smoke.outcomes import CheckFailed, NotConfigured
 from anvil_site.smoke.signed_requests import ask_vectors

@@ -11,10 +11,10 @@ from datetime import UTC, datetime
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from anvil_site.s3client.endpoints import Endpoint
+from anvil.s3.endpoints import Endpoint
+from anvil.s3.request_signing import encoded_path, signed_headers
+from anvil.s3.signature import SERVICE, TERMINATOR, signing_key
 from anvil_site.smoke.outcomes import CheckFailed
-from dataplane.crypto.request_signing import encoded_path, signed_headers
-from dataplane.crypto.signature import SERVICE, TERMINATOR, signing_key
 
 _SECONDS: Final = 20.0
 _STREAMED: Final = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"

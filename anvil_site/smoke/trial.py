@@ -13,9 +13,10 @@ from typing import Any, Final
 
 from django.db.models.functions import Now
 
-from anvil_site.s3client.connection import Connection
-from anvil_site.s3client.endpoints import Endpoint
-from anvil_site.s3client.failures import Refused
+from anvil.s3.connection import Connection
+from anvil.s3.endpoints import Endpoint
+from anvil.s3.failures import Refused
+from anvil.s3.request_signing import Credential
 from anvil_site.s3client.store import DELETED_AT_ONCE, Place, Store
 from anvil_site.smoke.outcomes import CheckFailed
 from anvil_site.smoke.signed_requests import ask_vectors
@@ -23,7 +24,6 @@ from control.deployment import installed
 from control.models import AuditEntry, Tenant
 from control.services.accounts import apps, policies, tenants
 from control.services.origin import Origin
-from dataplane.crypto.request_signing import Credential
 from dataplane.metadata.models import VectorBucketRow
 
 PREFIX: Final = "smoke-"

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
-from dataplane.crypto.request_signing import Credential, encoded_path, presigned_query
+from anvil.s3.request_signing import Credential, encoded_path, presigned_query
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ import hmac
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from dataplane.crypto.signature import ALGORITHM
+from anvil.s3.signature import ALGORITHM
 from s3gateway.auth.claims import amz_date_seconds, credential_scope
 from s3gateway.auth.sigv4 import Claim, SignedHeaders
 from s3gateway.http.errors import S3Error, invalid_argument

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Container, Mapping
 
-from dataplane.crypto.signature import ALGORITHM
+from anvil.s3.signature import ALGORITHM
 from s3gateway.auth.claims import amz_date_seconds, credential_scope, require_signed, signed_headers
 from s3gateway.auth.payload import PayloadKind
 from s3gateway.auth.sigv4 import Claim

@@ -16,7 +16,7 @@ from functools import lru_cache
 from operator import itemgetter
 from typing import NamedTuple
 
-from dataplane.crypto.signature import string_to_sign
+from anvil.s3.signature import string_to_sign
 from s3gateway.http.errors import S3Error
 from s3gateway.http.memo import MEMO_LIMIT
 from s3gateway.http.percent import canonical_component, canonical_path

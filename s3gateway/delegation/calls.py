@@ -8,10 +8,10 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Final
 
+from anvil.s3.request_signing import encoded_path
+from anvil.s3.signature import ALGORITHM
 from dataplane.access.mandates import Mandate
 from dataplane.contracts import BucketRecord, Principal
-from dataplane.crypto.request_signing import encoded_path
-from dataplane.crypto.signature import ALGORITHM
 from dataplane.errors import AccessDenied, DomainError, InvalidKey
 from s3gateway.accounting import Outcome
 from s3gateway.admission.inflight import Flights

@@ -13,10 +13,10 @@ from types import TracebackType
 from typing import Final
 from urllib.parse import urlencode
 
+from anvil.s3.request_signing import encoded_path
 from dataplane import metrics
 from dataplane.access.policy.patterns import Values
 from dataplane.contracts import BucketRecord
-from dataplane.crypto.request_signing import encoded_path
 from dataplane.errors import DomainError, InvalidArgument, Overloaded
 from dataplane.native.authorizer import Caller, Wanted, Watchable
 from s3gateway.access_logs.lines import is_change

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from anvil.s3.endpoints import Endpoint
+from anvil.s3.request_signing import Credential
 from anvil_site.management.watch_client import Told, WatchRefused, follow
-from anvil_site.s3client.endpoints import Endpoint
-from dataplane.crypto.request_signing import Credential
 from tests.support.s3_node import App, S3Node
 
 EVERYTHING = (("events", "s3:*"),)

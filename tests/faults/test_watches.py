@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from anvil.s3.endpoints import Endpoint
+from anvil.s3.request_signing import Credential
 from anvil_site.management.watch_client import follow
-from anvil_site.s3client.endpoints import Endpoint
-from dataplane.crypto.request_signing import Credential
 from tests.faults.crash_targets import Target, kill
 from tests.integration.node.conftest import Node
 from tests.support.waiting import wait_until

@@ -21,11 +21,11 @@ from typing import NamedTuple
 
 import apsw
 
+from anvil.personaldb.engine.http_group import HttpGroup
 from anvil.personaldb.format.entries import Kind, sha256
-from anvil_site.personaldb.http_group import HttpGroup
-from anvil_site.s3client.connection import Connection
-from anvil_site.s3client.endpoints import Endpoint
-from dataplane.crypto.request_signing import Credential
+from anvil.s3.connection import Connection
+from anvil.s3.endpoints import Endpoint
+from anvil.s3.request_signing import Credential
 from tests.performance.relation_cost import cpu_seconds
 from tests.performance.watch_cost import percentile
 from tests.support.node_process import ROOT, RunningNode, compile_once, running_node

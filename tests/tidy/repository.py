@@ -38,7 +38,7 @@ def python_files() -> tuple[Path, ...]:
 
 
 def package_files() -> tuple[Path, ...]:
-    return tuple(path for path in python_files() if path.parts[0] in PACKAGES)
+    return tuple(path for path in python_files() if path.parts[0] in (*PACKAGES, "anvil", "client"))
 
 
 def text(path: Path) -> str:

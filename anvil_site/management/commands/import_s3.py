@@ -10,9 +10,9 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
+from anvil.s3.failures import FAILED, CommandFailed, UsageMistaken
 from anvil_site.importing.buckets import SKIPPABLE, import_bucket, report_deleted_buckets
 from anvil_site.importing.context import Options
-from anvil_site.s3client.failures import FAILED, CommandFailed, UsageMistaken
 from anvil_site.s3client.output import Output
 from anvil_site.s3client.session import Session
 from anvil_site.s3client.store import Place

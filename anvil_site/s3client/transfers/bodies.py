@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Final
 
-from anvil_site.s3client.failures import CommandFailed
-from anvil_site.s3client.routes import SILENCE_SECONDS
+from anvil.s3.failures import CommandFailed
+from anvil.s3.routes import SILENCE_SECONDS
 
 _BLOCK_BYTES: Final = 256 << 10
 """At once: several parts at a time stay in the processor's cache between the socket and the file."""

@@ -15,9 +15,9 @@ from functools import partial
 from pathlib import Path
 from typing import BinaryIO, Final
 
+from anvil.s3.connection import Reply
+from anvil.s3.failures import CommandFailed
 from anvil_site.s3client import checksums
-from anvil_site.s3client.connection import Reply
-from anvil_site.s3client.failures import CommandFailed
 from anvil_site.s3client.part_plan import SMALL_BYTES, Span, spans
 from anvil_site.s3client.store import Place, Store, StoredObject
 from anvil_site.s3client.transfers.bodies import write_at, written

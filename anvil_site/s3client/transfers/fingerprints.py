@@ -7,10 +7,10 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from anvil.s3.failures import CommandFailed
+from anvil.s3.routes import BLOCK_BYTES
 from anvil_site.s3client import checksums
-from anvil_site.s3client.failures import CommandFailed
 from anvil_site.s3client.part_plan import Span
-from anvil_site.s3client.routes import BLOCK_BYTES
 
 _TIMESTAMP_GRANULARITY_SECONDS: Final = 2.0
 """Two writes this close together can leave the same timestamps; FAT's are the coarsest."""

@@ -15,8 +15,8 @@ from functools import cached_property, lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from anvil.s3.failures import CommandFailed
 from anvil_site.s3client.comparison import Entry
-from anvil_site.s3client.failures import CommandFailed
 from anvil_site.s3client.names import file_steps, folded, shown
 from anvil_site.s3client.patterns import Chosen
 

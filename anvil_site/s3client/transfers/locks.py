@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import BinaryIO
 
-from anvil_site.s3client.failures import CommandFailed
+from anvil.s3.failures import CommandFailed
 
 
 @contextmanager

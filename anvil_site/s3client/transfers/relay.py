@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote, urlencode
 
-from anvil_site.s3client.connection import Reply
-from anvil_site.s3client.failures import CommandFailed, Hopeless, Refused
+from anvil.s3.connection import Reply
+from anvil.s3.failures import CommandFailed, Hopeless, Refused
 from anvil_site.s3client.part_plan import SMALL_BYTES, Span, spans
 from anvil_site.s3client.store import LINK_HEADER, Place, Store, StoredObject, StoredPart, Upload
 from anvil_site.s3client.transfers.download import Downloader, read_span

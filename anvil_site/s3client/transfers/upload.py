@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
 
+from anvil.s3.failures import CommandFailed, NotThere
 from anvil_site.s3client import checksums
-from anvil_site.s3client.failures import CommandFailed, NotThere
 from anvil_site.s3client.part_plan import LARGEST_OBJECT_BYTES, MOST_PARTS, SMALL_BYTES, Span, spans
 from anvil_site.s3client.store import Place, Store, StoredPart, Upload
 from anvil_site.s3client.transfers.fingerprints import Fingerprint, blocks

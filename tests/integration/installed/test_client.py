@@ -36,7 +36,7 @@ def test_the_client_needs_no_server(tmp_path: Path) -> None:
         [about] = [opened.read(name).decode() for name in names if name.endswith("/METADATA")]
     assert "anvil/client/py.typed" in names
     assert "anvil/__init__.py" not in names  # that would take the package from others of this name
-    required = [line.split(">")[0] for line in Parser().parsestr(about).get_all("Requires-Dist", [])]
+    required = [line.split(">")[0] for line in Parser().parsestr(about).get_all("Requires-Dist", []) if ";" not in line]
     assert sorted(required) == ["grpcio", "protobuf"]
 
     environment = tmp_path / "environment"

@@ -20,12 +20,12 @@ from urllib.parse import urlsplit
 import pytest
 from botocore.credentials import Credentials, InstanceMetadataProvider
 
-from anvil_site.s3client import connection
-from anvil_site.s3client.endpoints import Endpoint, endpoint_of_environment
-from anvil_site.s3client.failures import UsageMistaken
-from anvil_site.s3client.routes import Router
+from anvil.s3 import connection
+from anvil.s3.endpoints import Endpoint, endpoint_of_environment
+from anvil.s3.failures import UsageMistaken
+from anvil.s3.request_signing import Credential
+from anvil.s3.routes import Router
 from anvil_site.s3client.store import Place, Store
-from dataplane.crypto.request_signing import Credential
 from tests.support.doubles.aws_s3 import DOMAIN, SECRET, AwsS3, Request, Response, aws_s3, error, listening
 from tests.support.node_process import ROOT
 from tests.support.programs.certificates import make_certificate

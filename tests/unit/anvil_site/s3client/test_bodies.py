@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.s3client.failures import CommandFailed
+from anvil.s3.failures import CommandFailed
 from anvil_site.s3client.transfers.bodies import written
 
 CONTENT = os.urandom(1 << 20)

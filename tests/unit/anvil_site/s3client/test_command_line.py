@@ -7,10 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.s3client import COMMANDS
-from anvil_site.s3client.arguments import duration, size
-from anvil_site.s3client.completion import script
-from anvil_site.s3client.endpoints import (
+from anvil.s3.endpoints import (
     Endpoint,
     checked_alias,
     checked_url,
@@ -18,11 +15,14 @@ from anvil_site.s3client.endpoints import (
     read_aliases,
     write_aliases,
 )
-from anvil_site.s3client.failures import UsageMistaken
+from anvil.s3.failures import UsageMistaken
+from anvil.s3.request_signing import Credential
+from anvil_site.s3client import COMMANDS
+from anvil_site.s3client.arguments import duration, size
+from anvil_site.s3client.completion import script
 from anvil_site.s3client.main import parse
 from anvil_site.s3client.output import bar, readable_size
 from anvil_site.s3client.patterns import Rule
-from dataplane.crypto.request_signing import Credential
 
 KEYS = {"AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "s"}
 

@@ -14,13 +14,13 @@ from pathlib import Path
 import pytest
 from defusedxml import EntitiesForbidden
 
-from anvil_site.s3client.connection import Connection, Reply
-from anvil_site.s3client.endpoints import Endpoint
-from anvil_site.s3client.failures import CommandFailed, Hopeless, NotThere, Refused
+from anvil.s3.connection import Connection, Reply
+from anvil.s3.endpoints import Endpoint
+from anvil.s3.failures import CommandFailed, Hopeless, NotThere, Refused
+from anvil.s3.request_signing import Credential
 from anvil_site.s3client.store import Place, Store, StoredObject, document_of
 from anvil_site.s3client.transfers.download import Downloader
 from anvil_site.s3client.transfers.workers import Workers
-from dataplane.crypto.request_signing import Credential
 
 Answer = tuple[int, str] | tuple[int, str, int]
 """Status, body, and how much of it is sent before the line is cut."""

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.s3client.failures import CommandFailed
+from anvil.s3.failures import CommandFailed
 from anvil_site.s3client.names import file_steps, key_of, other_spellings, shown
 from anvil_site.s3client.patterns import Chosen
 from anvil_site.s3client.transfers.local_files import Destination, Gap, files_below

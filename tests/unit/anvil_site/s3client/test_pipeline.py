@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.s3client.failures import Hopeless
+from anvil.s3.failures import Hopeless
 from anvil_site.s3client.transfers import pipeline
 from anvil_site.s3client.transfers.pipeline import WORTH_FROM, Foreseen, Pipeline
 from anvil_site.s3client.transfers.workers import Workers

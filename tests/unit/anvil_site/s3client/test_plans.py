@@ -6,8 +6,8 @@ from itertools import pairwise
 
 import pytest
 
+from anvil.s3.failures import UsageMistaken
 from anvil_site.s3client.comparison import Entry, is_newer, pairs
-from anvil_site.s3client.failures import UsageMistaken
 from anvil_site.s3client.part_plan import LARGEST_OBJECT_BYTES, MOST_PARTS, SMALL_BYTES, spans
 from anvil_site.s3client.patterns import Chosen, Rule
 from anvil_site.s3client.places import Local, Remote, location

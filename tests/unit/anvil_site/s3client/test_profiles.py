@@ -10,9 +10,9 @@ from pathlib import Path
 import botocore.session
 import pytest
 
-from anvil_site.s3client.endpoints import Endpoint, endpoint_of_environment
-from anvil_site.s3client.failures import UsageMistaken
-from dataplane.crypto.request_signing import Credential
+from anvil.s3.endpoints import Endpoint, endpoint_of_environment
+from anvil.s3.failures import UsageMistaken
+from anvil.s3.request_signing import Credential
 
 CONFIG = """\
 [default]

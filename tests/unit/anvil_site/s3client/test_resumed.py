@@ -13,8 +13,8 @@ from xml.etree.ElementTree import Element
 
 import pytest
 
-from anvil_site.s3client.connection import Reply
-from anvil_site.s3client.failures import CommandFailed
+from anvil.s3.connection import Reply
+from anvil.s3.failures import CommandFailed
 from anvil_site.s3client.part_plan import SMALL_BYTES
 from anvil_site.s3client.store import Place, Store, StoredObject, StoredPart, Upload
 from anvil_site.s3client.transfers.download import Downloader

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from anvil_site.s3client.failures import CommandFailed
-from anvil_site.s3client.wire import Answer, request_head
+from anvil.s3.failures import CommandFailed
+from anvil.s3.wire import Answer, request_head
 
 OK = b"HTTP/1.1 200 OK\r\n"
 BODY = b"Content-Length: 4\r\n\r\nbody"

@@ -9,7 +9,7 @@ from functools import partial
 
 import pytest
 
-from anvil_site.s3client.failures import Hopeless
+from anvil.s3.failures import Hopeless
 from anvil_site.s3client.transfers.workers import Workers
 
 

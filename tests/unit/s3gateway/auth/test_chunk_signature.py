@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 
-from dataplane.crypto.signature import signing_key
+from anvil.s3.signature import signing_key
 from s3gateway.auth.chunk_signature import ChunkSigner
 
 SECRET = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"

@@ -6,7 +6,7 @@ import hmac
 
 import pytest
 
-from dataplane.crypto.signature import signing_key, string_to_sign
+from anvil.s3.signature import signing_key, string_to_sign
 from s3gateway.auth.claims import amz_date_seconds, credential_scope, http_date_to_amz, signed_headers
 from s3gateway.auth.header import parse_authorization
 from s3gateway.auth.payload import EMPTY_SHA256

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from dataplane.crypto.signature import signing_key, string_to_sign
+from anvil.s3.signature import signing_key, string_to_sign
 from s3gateway.auth.header import parse_authorization
 from s3gateway.auth.payload import EMPTY_SHA256
 from s3gateway.auth.presigned import parse_presigned

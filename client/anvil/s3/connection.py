@@ -19,17 +19,17 @@ from datetime import UTC, datetime
 from typing import Final
 from urllib.parse import urlsplit
 
-from anvil_site.s3client.endpoints import Endpoint
-from anvil_site.s3client.failures import CommandFailed, Hopeless, NotThere, Refused, RefusedAlways
-from anvil_site.s3client.routes import SILENCE_SECONDS, Route, Router
-from anvil_site.s3client.wire import Answer, request_head
-from dataplane.crypto.request_signing import (
+from anvil.s3.endpoints import Endpoint
+from anvil.s3.failures import CommandFailed, Hopeless, NotThere, Refused, RefusedAlways
+from anvil.s3.request_signing import (
     UNSIGNED_PAYLOAD,
     encoded_path,
     encoded_query,
     presigned_query,
     signed_headers,
 )
+from anvil.s3.routes import SILENCE_SECONDS, Route, Router
+from anvil.s3.wire import Answer, request_head
 
 Body = bytes | Callable[[], Iterable[bytes]]
 """A request body. A function produces it again for each attempt."""
@@ -226,7 +226,7 @@ class Connection:
         return _Call(method, route, encoded, encoded_query(query) if query else "", lines, body, length)
 
     def _retry_delay(self, error: Exception, attempt: int) -> float | None:
-        from anvil_site.s3client.retries import retry_delay  # noqa: PLC0415 - loads botocore
+        from anvil.s3.retries import retry_delay  # noqa: PLC0415 - loads botocore
 
         return retry_delay(error, attempt, self._router.settings.max_attempts())
 

@@ -9,7 +9,7 @@ from botocore.exceptions import HTTPClientError
 from botocore.model import OperationModel, ServiceModel
 from botocore.retries import standard
 
-from anvil_site.s3client.failures import Refused
+from anvil.s3.failures import Refused
 
 _OPERATION: Final = OperationModel({}, ServiceModel({}, "s3"))
 """The rules for S3 are the same for all operations, so the large service model is not loaded."""

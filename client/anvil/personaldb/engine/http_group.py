@@ -20,8 +20,8 @@ from anvil.personaldb.format.entries import (
     read_statement,
     sha256,
 )
-from anvil_site.s3client.connection import Connection, Reply
-from anvil_site.s3client.failures import CommandFailed, Refused, RefusedAlways
+from anvil.s3.connection import Connection, Reply
+from anvil.s3.failures import CommandFailed, Refused, RefusedAlways
 
 _MOVED: Final = "PreconditionFailed"
 _UNREADABLE: Final = ("NoSuchKey", "InvalidObjectState", "InvalidRequest")

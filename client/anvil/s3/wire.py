@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from anvil_site.s3client.failures import CommandFailed
+from anvil.s3.failures import CommandFailed
 
 _USUAL_HEAD: Final = re.compile(rb"HTTP/1\.1 (20[06]) ([ -~]*)\r(\n(?:[-\w]+:[^\r\n]*\r\n)+)\r\n")
 _HEADER: Final = re.compile(r"\n([^:]+):[ \t]*([^\r]*)")

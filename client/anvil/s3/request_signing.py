@@ -16,7 +16,7 @@ from functools import lru_cache
 from typing import Final
 from urllib.parse import quote
 
-from dataplane.crypto.signature import ALGORITHM, SERVICE, TERMINATOR, signing_key, string_to_sign
+from anvil.s3.signature import ALGORITHM, SERVICE, TERMINATOR, signing_key, string_to_sign
 
 UNSIGNED_PAYLOAD: Final = "UNSIGNED-PAYLOAD"
 _UNRESERVED: Final = "-._~"

@@ -12,9 +12,9 @@ from functools import cached_property
 from typing import Any, Final
 from urllib.parse import SplitResult, urlsplit
 
-from anvil_site.s3client.aws_settings import AwsSettings
-from anvil_site.s3client.endpoints import Endpoint
-from anvil_site.s3client.failures import UsageMistaken
+from anvil.s3.aws_settings import AwsSettings
+from anvil.s3.endpoints import Endpoint
+from anvil.s3.failures import UsageMistaken
 
 BLOCK_BYTES: Final = 1 << 20
 SILENCE_SECONDS: Final = 60.0

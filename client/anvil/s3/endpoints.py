@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from anvil_site.s3client.aws_settings import AwsSettings, CredentialSource
-from anvil_site.s3client.failures import UsageMistaken
-from dataplane.crypto.request_signing import Credential
+from anvil.s3.aws_settings import AwsSettings, CredentialSource
+from anvil.s3.failures import UsageMistaken
+from anvil.s3.request_signing import Credential
 
 DEFAULT_REGION: Final = "us-east-1"
 _ALIAS: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{1,62}")

@@ -14,8 +14,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
-from anvil_site.s3client.failures import Hopeless, UsageMistaken
-from dataplane.crypto.request_signing import Credential
+from anvil.s3.failures import Hopeless, UsageMistaken
+from anvil.s3.request_signing import Credential
 
 DEFAULT_ATTEMPTS: Final = 5
 _ROLE_PROVIDERS: Final = ("assume-role", "sso")
