@@ -25,13 +25,14 @@ from dataplane.metadata.vectors.values import (
 )
 from s3gateway.vectors.call import SERVICE, VectorCall
 from s3gateway.vectors.parameters import Parameters, embedding_of, new_vector, shown
+from s3gateway.vectors.query_pages import nearest_page
 
 MOST_DIMENSIONS: Final = 4_096
 MOST_HIDDEN_KEYS: Final = 10
 MOST_VECTORS: Final = 500
 """That one request puts or deletes."""
 MOST_GOT: Final = 100
-MOST_NEAREST: Final = 100
+MOST_NEAREST: Final = 10_000
 MOST_LISTED: Final = 1_000
 LISTED: Final = 500
 """Where the request does not say."""
@@ -95,6 +96,20 @@ async def delete_vector_bucket_policy(call: VectorCall) -> Result:
 async def put_vector_bucket_default_index_mode(call: VectorCall) -> Result:
     mode = call.parameters.choice("defaultIndexMode", Mode)
     await _change_bucket(call, await call.bucket(), index_mode=mode)
+    return {}
+
+
+async def get_vector_bucket_logging(call: VectorCall) -> Result:
+    await call.bucket()
+    return {"vectorBucketLoggingStatus": {}}
+
+
+async def put_vector_bucket_logging(call: VectorCall) -> Result:
+    """Accept only the empty status, which switches logging off."""
+    await call.bucket()
+    name = "vectorBucketLoggingStatus"
+    if status := call.parameters.required(name):
+        raise InvalidArgument(name, shown(status), "vector buckets have no access logs; leave the status empty")
     return {}
 
 
@@ -254,10 +269,10 @@ async def query_vectors(call: VectorCall) -> Result:
         parse_filter(parameters.value("filter")) if filtered else EVERYTHING,
         metadata,
     )
-    found = await call.store.nearest(index, question)
+    found, token = await nearest_page(call.store, index, question, parameters.text("nextToken", "", longest=8_192))
     with_distance = parameters.flag("returnDistance")
     vectors = [_vector(one if with_distance else replace(one, distance=None)) for one in found]
-    return {"vectors": vectors, "distanceMetric": index.metric}
+    return {"vectors": vectors, "distanceMetric": index.metric, **({"nextToken": token} if token else {})}
 
 
 def _wanted(parameters: Parameters) -> Wanted:
@@ -357,6 +372,6 @@ OPERATIONS: Final[Mapping[str, Handler]] = _named(
         delete_vectors, get_index, get_vector_bucket, get_vector_bucket_policy, get_vectors, list_indexes,
         list_tags_for_resource, list_vector_buckets, list_vectors, put_vector_bucket_default_index_mode,
         put_vector_bucket_policy, put_vectors, query_vectors, tag_resource, untag_resource, update_index_mode,
-        update_metadata_configuration,
+        update_metadata_configuration, get_vector_bucket_logging, put_vector_bucket_logging,
     )
 )  # fmt: skip

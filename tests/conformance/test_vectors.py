@@ -230,3 +230,29 @@ def test_a_name_is_free_at_once_and_empty(vectors: Any, index: dict[str, str]) -
     assert refusal(vectors.list_vectors, **index) == (404, "NotFoundException")
     vectors.create_index(**index, dataType="float32", dimension=3, distanceMetric="cosine")
     assert vectors.list_vectors(**index)["vectors"] == []
+
+
+def test_a_large_result_comes_in_pages_that_writes_do_not_shift(vectors: Any) -> None:
+    line = new_index(vectors, 1, "euclidean", metadataConfiguration={"nonFilterableMetadataKeys": ["text"]})
+    keys = [f"{number:04d}" for number in range(1_200)]
+    for start in range(0, len(keys), 400):
+        # Three vectors have each distance, so pages end within a tie.
+        vectors.put_vectors(**line, vectors=[vector(key, int(key) // 3, text=key) for key in keys[start : start + 400]])
+    query = {**line, "queryVector": {"float32": [0]}}
+
+    def pages(**more: Any) -> list[list[str]]:
+        found = vectors.get_paginator("query_vectors").paginate(**query, **more)
+        return [[one["key"] for one in page["vectors"]] for page in found]
+
+    assert pages(topK=1_000) == [keys[:1_000]]
+    assert pages(topK=1_001) == [keys[:1_000], keys[1_000:1_001]]
+    assert pages(topK=10_000) == [keys[:1_000], keys[1_000:]]
+    assert pages(topK=250, returnMetadata=True) == [keys[:100], keys[100:200], keys[200:250]]
+
+    token = vectors.query_vectors(**query, topK=2_000)["nextToken"]
+    vectors.delete_vectors(**line, keys=keys[:10])
+    assert [one["key"] for one in vectors.query_vectors(**query, topK=2_000, nextToken=token)["vectors"]] == keys[
+        1_000:
+    ]
+    for wrong in ({"topK": 10_001}, {"topK": 2_001, "nextToken": token}, {"topK": 2_000, "nextToken": "ü"}):
+        assert refusal(vectors.query_vectors, **query, **wrong) == (400, "ValidationException")

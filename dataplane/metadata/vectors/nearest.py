@@ -33,10 +33,12 @@ _AMONG: Final = f"key >= %(first)s::text AND key < %(last)s::text AND {IN_RANGES
 PREPARE = statement(
     """
     SELECT set_config('plan_cache_mode', 'force_custom_plan', true), set_config('hnsw.ef_search', '200', true),
-        set_config('hnsw.iterative_scan', 'relaxed_order', true)
+        set_config('hnsw.iterative_scan', 'relaxed_order', true),
+        set_config('hnsw.max_scan_tuples', greatest(20000, 4 * %(candidates)s::int)::text, true),
+        set_config('hnsw.scan_mem_multiplier', (1 + %(candidates)s::int / 2500)::text, true)
     """
 )
-"""Plans are made for the filter in question."""
+"""Plan for the filter in question, and let the graph scan go far enough for the number of candidates."""
 
 
 async def find_nearest(pool: MetadataPool, index: VectorIndex, question: Nearest) -> list[Vector]:
@@ -46,62 +48,72 @@ async def find_nearest(pool: MetadataPool, index: VectorIndex, question: Nearest
         return []
     filtered = ItemFilter(question.wanted)
     asked = {**filtered.parameters, "query": question.embedding, "count": question.count}
-    asked |= {"metadata": question.metadata, "most": COMPARED_AT_MOST + 1 if index.has_graph else None}
+    distance, key = question.after or (None, "")
+    asked |= {"metadata": question.metadata, "candidates": question.count * CANDIDATES}
+    asked |= {"after_distance": distance, "after_key": key, "page_size": question.page_size}
     condition = filtered.condition
     if question.keys != ALL_KEYS:
         condition = f"{condition} AND {_AMONG}"
         asked |= {"first": question.keys[0].start, "last": question.keys[-1].stop, **range_parameters(question.keys)}
 
     async def work(connection: Connection) -> list[TupleRow]:
-        await connection.execute(PREPARE)
-        if not index.has_graph or question.is_narrow:
-            exact = await connection.execute(exact_statement(index, condition), asked, binary=True)
-            rows = await exact.fetchall()
-            if not index.has_graph or not rows or rows[0][0] <= COMPARED_AT_MOST:
-                return [row[1:] for row in rows]
-        asked["candidates"] = question.count * CANDIDATES
-        by_graph = await connection.execute(graph_statement(index, condition), asked, binary=True)
-        return await by_graph.fetchall()
+        async def page(ranking: str, most: int | None = None) -> list[TupleRow]:
+            cursor = await connection.execute(_page_of(index, ranking), {**asked, "most": most}, binary=True)
+            return await cursor.fetchall()
+
+        await connection.execute(PREPARE, {"candidates": asked["candidates"]})
+        exact = _exact_ranking(index, condition)
+        if not index.has_graph:
+            return await page(exact)
+        if question.is_narrow:
+            rows = await page(exact, COMPARED_AT_MOST + 1)
+            if not rows or rows[0][0] <= COMPARED_AT_MOST:
+                return rows
+        rows = await page(_graph_ranking(index, condition))
+        # A graph scan stops at its limits. A short result must mean that there are no more vectors.
+        return rows if rows and rows[0][0] >= question.count else await page(exact)
 
     async with needs_pgvector():
-        return [_vector(row) for row in await pool.transaction(work, what=f"the vector index {index.name!r}")]
+        return [_vector(row[1:]) for row in await pool.transaction(work, what=f"the vector index {index.name!r}")]
 
 
-def exact_statement(index: VectorIndex, condition: str) -> Statement:
-    """The limit inside keeps the planner from asking a graph."""
+def _page_of(index: VectorIndex, ranking: str) -> Statement:
+    """Select one page of a ranking. The first column is the number of vectors that were compared."""
     return statement(
         f"""
         SELECT near.compared, near.key, near.distance,
             CASE WHEN %(metadata)s::bool THEN coalesce(item.hidden, '{{}}') || item.metadata END
         FROM (
-            SELECT key, distance, count(*) OVER () AS compared FROM (
-                SELECT key, embedding::vector {_OPERATORS[index.metric]} %(query)s::text::vector AS distance
-                FROM {VECTOR_ITEM}
-                WHERE index_id = {index.id:d} AND {condition}
-                LIMIT %(most)s::bigint
-            ) compared
-            ORDER BY distance, key LIMIT %(count)s::bigint
+            SELECT * FROM ({ranking}) ranking
+            WHERE %(after_distance)s::float8 IS NULL
+                OR (distance, key) > (%(after_distance)s::float8, %(after_key)s::text)
+            ORDER BY distance, key LIMIT %(page_size)s::bigint
         ) near JOIN {VECTOR_ITEM} item ON item.index_id = {index.id:d} AND item.key = near.key
         ORDER BY near.distance, near.key
         """
     )
 
 
-def graph_statement(index: VectorIndex, condition: str) -> Statement:
-    operator, half = _OPERATORS[index.metric], half_precision(index)
-    return statement(
-        f"""
-        SELECT key, embedding::vector {operator} %(query)s::text::vector AS distance,
-            CASE WHEN %(metadata)s::bool THEN coalesce(hidden, '{{}}') || metadata END
-        FROM (
-            SELECT key, embedding, metadata, hidden FROM {VECTOR_ITEM}
-            WHERE index_id = {index.id:d} AND {condition}
-            ORDER BY ({half}) {operator} %(query)s::text::halfvec({index.dimension:d})
-            LIMIT %(candidates)s::bigint
-        ) near
+def _exact_ranking(index: VectorIndex, condition: str) -> str:
+    """Rank by comparing every vector. The inner limit keeps the planner from using the graph."""
+    return _ranking(index, f"{condition} LIMIT %(most)s::bigint")
+
+
+def _graph_ranking(index: VectorIndex, condition: str) -> str:
+    """Rank the candidates that the graph finds."""
+    nearest = f"({half_precision(index)}) {_OPERATORS[index.metric]} %(query)s::text::halfvec({index.dimension:d})"
+    return _ranking(index, f"{condition} ORDER BY {nearest} LIMIT %(candidates)s::bigint")
+
+
+def _ranking(index: VectorIndex, selection: str) -> str:
+    return f"""
+        SELECT key, distance, count(*) OVER () AS compared FROM (
+            SELECT key, embedding::vector {_OPERATORS[index.metric]} %(query)s::text::vector AS distance
+            FROM {VECTOR_ITEM}
+            WHERE index_id = {index.id:d} AND {selection}
+        ) compared
         ORDER BY distance, key LIMIT %(count)s::bigint
         """
-    )
 
 
 def half_precision(index: VectorIndex) -> str:

@@ -101,6 +101,10 @@ class Nearest:
     metadata: bool = False
     keys: Ranges = ALL_KEYS
     """Where the keys of the vectors may be."""
+    after: tuple[float, str] | None = None
+    """The distance and key of the last vector of the previous page."""
+    page_size: int | None = None
+    """How many of the `count` vectors to return, from `after` on. None means all."""
 
     @property
     def is_narrow(self) -> bool:

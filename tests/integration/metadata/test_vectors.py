@@ -71,6 +71,10 @@ async def test_a_graph_finds_what_comparing_all_finds(
     assert found[20:] == exact[20:], "few vectors fit the filter: all of them are compared"
     shared = sum(len({one.key for one in a} & {one.key for one in b}) for a, b in zip(exact, found[:20], strict=False))
     assert shared >= 190, "of 200"
+    first = await vectors.nearest(index, replace(questions[0], count=10_000, page_size=6_000))
+    after = (first[-1].distance or 0.0, first[-1].key)
+    rest = await vectors.nearest(index, replace(questions[0], count=10_000, after=after))
+    assert (len(first), len(rest), len({one.key for one in (*first, *rest)})) == (6_000, 4_000, 10_000)
     with psycopg.connect(regional_url, autocommit=True) as connection:
         asked = "SELECT sum(idx_scan) >= 20 FROM pg_stat_user_indexes WHERE indexrelname LIKE 'vector_graph_%'"
         await until(lambda: connection.execute(asked).fetchone() == (True,), "the graph was asked")
