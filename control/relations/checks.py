@@ -11,14 +11,15 @@ from django.db import connection, transaction
 
 from control.relations import schemas
 from control.relations.fact_rows import load_facts
+from control.relations.governed_buckets import inherited_from
 from control.relations.reach_rows import objects_above, relationships_below
 from dataplane.authz import ITSELF
-from dataplane.authz.evaluate import MAX_DEPTH, NO, Answer, Check, Conditions, Facts
+from dataplane.authz.evaluate import MAX_DEPTH, NO, Answer, Check, Conditions, Facts, any_of
 from dataplane.authz.members import Search
 from dataplane.authz.questions import FoundSubject, NotDefined, Question
 from dataplane.authz.relationship import EVERYONE, Relationship, Subject, Thing
 from dataplane.authz.schema import Schema
-from dataplane.authz.tree import Tree, expand
+from dataplane.authz.tree import Branch, Operation, Tree, expand
 from dataplane.errors import DomainError, InvalidArgument, OperationAborted, OverLimit
 
 AT_ONCE: Final = 200
@@ -63,18 +64,20 @@ def check_all(tenant_id: int, questions: Sequence[Question]) -> list[Answer | Do
 def check_things(
     tenant_id: int, subject: Subject, things: Sequence[Thing], name: str, context: Mapping[str, Any]
 ) -> list[Answer]:
-    """For each of the things, whether the subject has the relation or permission on it."""
+    """Return for each thing whether the subject has the relation or permission on it, or inherits it as in S3."""
     if subject.id == EVERYONE:
         raise InvalidArgument("subject", str(subject), "ask about one subject, not about everyone")
+    inherited = inherited_from(tenant_id, things, name)
+    containers = dict.fromkeys(container for found in inherited.values() for container in found)
 
     def asked(schema: Schema) -> list[Asked]:
         for type_name in {thing.type for thing in things}:
             _require(schema, type_name, name)
         _require(schema, subject.type, subject.relation)
-        return [(thing, name) for thing in things]
+        return [(thing, name) for thing in (*things, *containers) if schema.names(thing.type, name) or name == ITSELF]
 
     answers = _answers(tenant_id, subject, asked, lambda schema: _conditions(schema, context))
-    return [answers[thing, name] for thing in things]
+    return [any_of(answers.get((each, name), NO) for each in (thing, *inherited.get(thing, ()))) for thing in things]
 
 
 def held(tenant_id: int, subject: Subject, things: Sequence[Thing], names: Collection[str]) -> list[frozenset[str]]:
@@ -196,11 +199,12 @@ def subjects(tenant_id: int, question: Question) -> list[FoundSubject]:
         schema = schemas.renewed(tenant_id)[1]
         _require(schema, thing.type, name)
         _require(schema, type_name, relation)
-        relationships = relationships_below(tenant_id, thing)
+        things = _with_containers(tenant_id, schema, thing, name)
+        relationships = relationships_below(tenant_id, things)
     search = Search(
         schema, Facts(relationships, complete=True), type_name, relation, _conditions(schema, question.context)
     )
-    members = search.members(thing, name)
+    members = search.union(search.members(each, name) for each in things)
     found = [FoundSubject(each, answer) for each, answer in sorted(members.known.items()) if answer.holds is not False]
     if members.others.holds is not False:
         excluded = sorted(each for each, answer in members.known.items() if answer.holds is False)
@@ -213,7 +217,15 @@ def expanded(tenant_id: int, thing: Thing, name: str) -> Tree:
     with _one_snapshot():
         schema = schemas.renewed(tenant_id)[1]
         _require(schema, thing.type, name)
-        return expand(schema, Facts(relationships_below(tenant_id, thing), complete=True), thing, name)
+        things = _with_containers(tenant_id, schema, thing, name)
+        facts = Facts(relationships_below(tenant_id, things), complete=True)
+    trees = [expand(schema, facts, each, name) for each in things]
+    return trees[0] if len(trees) == 1 else Branch(thing, name, Operation.UNION, trees)
+
+
+def _with_containers(tenant_id: int, schema: Schema, thing: Thing, name: str) -> list[Thing]:
+    containers = inherited_from(tenant_id, [thing], name).get(thing, ())
+    return [thing, *(each for each in containers if schema.names(each.type, name))]
 
 
 def _in_steps(tenant_id: int, first: Check, questions: Sequence[Asked]) -> tuple[datetime | None, dict[Asked, Answer]]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from django.db.models import Exists, OuterRef
@@ -10,7 +11,8 @@ from control.models import Bucket, BucketDocument
 from control.relations import schemas
 from control.services.buckets import bucket_documents
 from control.services.origin import Origin
-from dataplane.authz.bucket_schema import BUCKET, FOLDER, OBJECT, PERMISSIONS, READY_SCHEMA
+from dataplane.authz.bucket_schema import BUCKET, FOLDER, OBJECT, PERMISSIONS, READY_SCHEMA, containers_of, name_of
+from dataplane.authz.relationship import Thing
 from dataplane.contracts import DocumentKind
 
 _ON: Final = "on"
@@ -33,3 +35,18 @@ def is_defined(tenant_id: int) -> bool:
     """Whether the tenant's schema has any permission that opens a bucket or what is in it."""
     schema = schemas.renewed(tenant_id)[1]
     return any(schema.names(kind, name) for kind in (BUCKET, FOLDER, OBJECT) for name in PERMISSIONS)
+
+
+def inherited_from(tenant_id: int, things: Iterable[Thing], name: str) -> dict[Thing, list[Thing]]:
+    """Map objects and folders to the bucket and folders from which S3 lets them inherit the permission `name`.
+
+    Only the tenant's buckets that have relationships switched on count. Elsewhere the schema alone decides.
+    """
+    if name not in PERMISSIONS:
+        return {}
+    found = {thing: containers for thing in things if (containers := containers_of(thing))}
+    if not found:
+        return {}
+    names = {bucket for containers in found.values() if "\0" not in (bucket := name_of(containers[0].id) or "")}
+    governed = set(Bucket.objects.filter(IS_ON, tenant_id=tenant_id, name__in=names).values_list("name", flat=True))
+    return {thing: containers for thing, containers in found.items() if name_of(containers[0].id) in governed}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any, Final
 
 from django.db import connection
@@ -27,7 +28,7 @@ _ABOVE = f"""
 
 _BELOW = f"""
     WITH RECURSIVE reached (type, id) AS (
-        SELECT %(type)s::text COLLATE "C", %(id)s::text COLLATE "C"
+        SELECT type COLLATE "C", id COLLATE "C" FROM unnest(%(types)s::text[], %(ids)s::text[]) AS first (type, id)
         UNION
         SELECT r.subject_type::text, r.subject_id::text
         FROM reached x
@@ -56,11 +57,12 @@ def objects_above(tenant_id: int, subject: Subject, type_name: str, *, after: st
         return [row[0] for row in cursor.fetchall()]
 
 
-def relationships_below(tenant_id: int, thing: Thing) -> list[Relationship]:
-    """Raises `OverLimit`."""
+def relationships_below(tenant_id: int, things: Sequence[Thing]) -> list[Relationship]:
+    """Return the relationships that can be reached from the things. Raises `OverLimit`."""
+    types, ids = [thing.type for thing in things], [thing.id for thing in things]
     with connection.cursor() as cursor:
-        cursor.execute(_BELOW, {"tenant": tenant_id, "type": thing.type, "id": thing.id})
+        cursor.execute(_BELOW, {"tenant": tenant_id, "types": types, "ids": ids})
         rows = cursor.fetchall()
     if len(rows) > MAX_BELOW:
-        raise OverLimit(f"More than {MAX_BELOW} relationships lead to {thing}, too many to list who they let in.")
+        raise OverLimit(f"More than {MAX_BELOW} relationships lead to {things[0]}, too many to list who they let in.")
     return [relationship_of(row) for row in rows]

@@ -87,3 +87,10 @@ def things_of(bucket: str, key: str) -> list[Thing]:
     """Those above the key, and the object itself."""
     thing = Thing(OBJECT, object_id(f"{bucket}/{key}"))
     return [*things_above(bucket, key), *([thing] if len(thing.id) <= MAX_ID_CHARACTERS else [])]
+
+
+def containers_of(thing: Thing) -> list[Thing]:
+    """Return the bucket and then the folders that contain an object or folder; nothing for any other type or id."""
+    name = name_of(thing.id) if thing.type in (FOLDER, OBJECT) else None
+    bucket, slash, key = (name or "").partition("/")
+    return things_above(bucket, key) if bucket and slash else []

@@ -77,9 +77,9 @@ class Search:
         if expression is not None:
             found = self._evaluate(thing, expression)
         else:
-            found = self._union(map(self._reached, self.facts.of(thing, name) or ()))
+            found = self.union(map(self._reached, self.facts.of(thing, name) or ()))
         if (thing.type, name) == (self.type, self.relation):
-            found = self._union((found, Members({thing.id: YES})))
+            found = self.union((found, Members({thing.id: YES})))
         return found
 
     def _reached(self, relationship: Relationship) -> Members:
@@ -90,7 +90,7 @@ class Search:
         elif (subject.type, subject.relation) == (self.type, self.relation):
             found = Members({subject.id: YES})
             if subject.relation != ITSELF:
-                found = self._union((found, self.members(subject.thing, subject.relation)))
+                found = self.union((found, self.members(subject.thing, subject.relation)))
         elif subject.relation == ITSELF:
             found = Members()
         else:
@@ -107,7 +107,7 @@ class Search:
             case Named(name):
                 return self.members(thing, name)
             case Union(parts):
-                return self._union(self._evaluate(thing, part) for part in parts)
+                return self.union(self._evaluate(thing, part) for part in parts)
             case Intersection(parts):
                 return self._combine([self._evaluate(thing, part) for part in parts], all_of)
             case Exclusion(base, without):
@@ -116,7 +116,7 @@ class Search:
                 return self._combine((self._evaluate(thing, base), left), all_of)
             case Arrow(relation, name, every):
                 onward = [self._follow(each, name) for each in self.facts.of(thing, relation) or ()]
-                return self._combine(onward, all_of) if every and onward else self._union(onward)
+                return self._combine(onward, all_of) if every and onward else self.union(onward)
             case Nobody():
                 return Members()
             case Self():
@@ -127,8 +127,8 @@ class Search:
         found = self.members(target, name) if self.schema.names(target.type, name) else Members()
         return self._under_condition(relationship, found)
 
-    def _union(self, parts: Iterable[Members]) -> Members:
-        """Takes no longer for large sets that small ones are added to."""
+    def union(self, parts: Iterable[Members]) -> Members:
+        """Return the subjects that are in any part. Adding a small set to a large one costs only the small one."""
         whole = Members()
         for part in parts:
             if part.others.holds is not False:

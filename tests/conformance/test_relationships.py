@@ -24,12 +24,12 @@ def natively_listed(app: App, bucket: str) -> list[str]:
         return [each.key for each in stub.ListObjects(request, metadata=(("authorization", bearer),)).objects]
 
 
-def decided(app: App, user: str, permission: str, folder: str) -> Any:
+def decided(app: App, user: str, permission: str, name: str, kind: str = "folder") -> Any:
     """As API gateways ask, by AuthZEN."""
     question = {
         "subject": {"type": "user", "id": user},
         "action": {"name": permission},
-        "resource": {"type": "folder", "id": folder},
+        "resource": {"type": kind, "id": name},
     }
     headers = {"Authorization": f"Bearer {app.access_key}:{app.secret_key}"}
     request = urllib.request.Request(f"{app.url}/access/v1/evaluation", json.dumps(question).encode(), headers)
@@ -71,6 +71,8 @@ def test_who_leaves_the_group_has_lost_access_on_every_worker(s3_node: S3Node, s
         assert natively_listed(ann, bucket) == ["2026/trips/sea.jpg"]
         assert decided(s3_node.main, name, "write", f"{bucket}/2026") == {"decision": False}
         assert decided(s3_node.main, name, "read", f"{bucket}/2026") == {"decision": True}
+        assert decided(s3_node.main, name, "read", f"{bucket}/2026/trips/sea.jpg", "object") == {"decision": True}
+        assert decided(s3_node.main, name, "read", f"{bucket}/2025/secret", "object") == {"decision": False}
         assert refusal(client.get_object, Bucket=bucket, Key="2025/secret") == (403, "AccessDenied")
         assert refusal(client.put_object, **get, Body=b"x") == (403, "AccessDenied")
         assert bucket in [row["Name"] for row in client.list_buckets()["Buckets"]]

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import io
 import json
+import re
+import shlex
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -18,8 +21,9 @@ from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import buckets
 from control.services.origin import Origin
 from dataplane.authz.bucket_schema import things_of
-from dataplane.authz.questions import Change, Filter, Update
-from dataplane.authz.relationship import Subject, parse_relationship
+from dataplane.authz.questions import Change, Filter, Question, Update
+from dataplane.authz.relationship import Subject, Thing, parse_relationship
+from dataplane.authz.tree import Leaf, Tree
 from dataplane.contracts import DocumentKind
 from dataplane.errors import OverLimit
 
@@ -124,3 +128,44 @@ def test_the_explanation_names_the_relationship(photos: Bucket, issued: IssuedCr
         "policies_explain", "--client-id", issued.access_key, "--action", "s3:ListBucket", "--resource", "photos"
     )[0]
     assert (listing["allowed"], "shows only" in listing["note"]) == (True, True)
+
+
+def leaves(tree: Tree) -> set[str]:
+    return set(map(str, tree.subjects)) if isinstance(tree, Leaf) else set().union(*map(leaves, tree.children))
+
+
+def test_objects_and_folders_inherit_only_in_buckets_that_are_switched_on(photos: Bucket, tenant: Tenant) -> None:
+    run("buckets_set_relations", "--bucket", "photos", "--allow")
+    add(tenant, "folder:photos/2026#reader@user:ann", "bucket:photos#writer@user:bob")
+    add(tenant, "folder:elsewhere/2026#reader@user:ann", "object:photos/2026/trips/a=2Etxt#reader@user:eve")
+    picture = Thing("object", "photos/2026/trips/a=2Etxt")
+
+    def holds(text: str, name: str = "read") -> bool | None:
+        return checks.check(tenant.pk, Question(Thing(*text.split(":")), name, ANN)).holds
+
+    assert holds(str(picture))
+    assert holds("folder:photos/2026/trips", "list")
+    assert not holds(str(picture), "write")
+    assert not holds(str(picture), "reader"), "a relation is not inherited"
+    for outside in ("object:photos/2026", "object:photos/20261/a", "bucket:photos", "object:elsewhere/2026/a"):
+        assert not holds(outside), outside
+    assert not holds("object:pho=00tos/2026/a")
+    assert [each.id for each in checks.subjects(tenant.pk, Question(picture, "read", ANN))] == ["ann", "bob", "eve"]
+    assert leaves(checks.expanded(tenant.pk, picture, "read")) == {"user:ann", "user:bob", "user:eve"}
+
+    run("buckets_set_relations", "--bucket", "photos", "--allow", "false")
+    assert not holds(str(picture))
+
+
+def test_the_manual_works_in_the_order_of_its_examples(
+    photos: Bucket, tenant: Tenant, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    page = (Path(__file__).parents[4] / "docs/concepts/relations.md").read_text()
+    monkeypatch.chdir(tmp_path)
+    Path("schema.zed").write_text(page.partition("<<'END'\n")[2].partition("    END\n")[0])
+    commands = re.findall(r"^    anvil (?:admin )?(.*)$", page, re.MULTILINE)
+    for group, verb, *arguments in map(shlex.split, commands):
+        given = [tenant.name if each == "default" else each for each in arguments]
+        assert run(f"{group}_{verb}".replace("-", "_"), *given)[1] == ""  # A check that fails exits with 1.
+    assert sum(command.startswith("relation check") for command in commands) == 2
+    assert any(checks.held(tenant.pk, ANN, things_of("photos", "2026/cat.jpg"), ["read"]))
