@@ -263,7 +263,10 @@ class StreamSealed(Conflict):
     """Nothing can be appended any more, and the records are gone."""
 
     def __init__(self, stream: str) -> None:
-        super().__init__(f"The stream {stream!r} was sealed; read the object of this name.")
+        super().__init__(
+            f"The stream {stream!r} was sealed into the object of this name. To use the name for a new stream, delete "
+            f"that object and the keys below {stream + '.records/'!r}."
+        )
         self.stream = stream
 
 
