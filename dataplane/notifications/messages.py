@@ -48,17 +48,28 @@ _SERVICE: Final = "s3.amazonaws.com"
 def event_record(event: JournalEvent, bucket: BucketRecord, subscription_id: str) -> dict[str, Any]:
     """An entry of `Records`. Of two with the same key the one with the greater `sequencer` came later."""
     name = EVENT_OF[event.kind]
-    by_rule = name.startswith("s3:Lifecycle")
     described: dict[str, Any] = {"key": quote_plus(event.key, safe="/")}
     if not name.startswith(GONE):
         described |= {"size": event.size, "eTag": event.etag}
     if event.version_id:
         described["versionId"] = event.version_id
+    return _record(name, bucket, event.created, subscription_id, described | {"sequencer": sequencer(event)})
+
+
+def bucket_event_record(name: str, bucket: BucketRecord, moment: datetime) -> dict[str, Any]:
+    """Return the record of an event of the bucket itself, as MinIO has them: the object's key is empty."""
+    return _record(name, bucket, moment, "", {"key": "", "sequencer": ""}) | {"eventName": name}
+
+
+def _record(
+    name: str, bucket: BucketRecord, moment: datetime, subscription_id: str, described: dict[str, Any]
+) -> dict[str, Any]:
+    by_rule = name.startswith("s3:Lifecycle")
     return {
         "eventVersion": _VERSION,
         "eventSource": "aws:s3",
         "awsRegion": bucket.region,
-        "eventTime": _time(event.created),
+        "eventTime": _time(moment),
         "eventName": name.removeprefix("s3:"),
         "userIdentity": {"principalId": _SERVICE if by_rule else ""},
         "requestParameters": {"sourceIPAddress": _SERVICE if by_rule else _UNKNOWN_ADDRESS},
@@ -71,7 +82,7 @@ def event_record(event: JournalEvent, bucket: BucketRecord, subscription_id: str
                 "ownerIdentity": {"principalId": bucket.tenant_name},
                 "arn": f"arn:aws:s3:::{bucket.name}",
             },
-            "object": described | {"sequencer": sequencer(event)},
+            "object": described,
         },
     }
 

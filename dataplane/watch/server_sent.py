@@ -38,7 +38,10 @@ async def server_sent_events(
         yield _event("bookmark", {}, beginning)
         async for events in watch.news():
             if events:
-                yield b"".join(_event("change", wanted.record(event), watch.token_after(event)) for event in events)
+                yield b"".join(
+                    _event("change", {"key": event.key, **wanted.record(event)}, watch.token_after(event))
+                    for event in events
+                )
             else:
                 yield _event("bookmark", {}, watch.token)
     except WatchCursorExpired as error:

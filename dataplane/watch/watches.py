@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection, Iterator
-from contextlib import aclosing, asynccontextmanager, contextmanager
+from contextlib import AbstractContextManager, aclosing, asynccontextmanager, contextmanager
 from datetime import datetime
 from typing import Final, Protocol
 
@@ -22,7 +22,7 @@ from dataplane.ports import ObjectLister
 from dataplane.watch.errors import TooManyWatches, WatchCursorExpired, WatchEnded
 from dataplane.watch.feed import EpochChanged, Feed, Journal, Watch
 from dataplane.watch.token import TokenSigner
-from dataplane.watch.wanted import Wanted
+from dataplane.watch.wanted import Wanted, require_events
 
 QUIET_SECONDS: Final = 20.0
 """After which a watch without changes says how far it has come."""
@@ -30,6 +30,9 @@ PERMISSION_SECONDS: Final = 30.0
 """Between two checks of a watch's permission. A quiet watch notices `QUIET_SECONDS` later, still within a minute."""
 TENANT_SHARE: Final = 2
 """One tenant may have one part in so many of a process's watches."""
+MAX_TENANT_WATCHES: Final = 16
+"""Watches on all buckets that one tenant may have in a process. Each lists the buckets once a second."""
+_NO_BUCKET: Final = 0
 
 StillAllowed = Callable[[], Awaitable[bool]]
 Shown = Callable[[Collection[str]], Awaitable[Collection[str]]]
@@ -110,11 +113,12 @@ class Watches:
     """One per process. `secret` is the same on all nodes of the region; `limit` is how many may be open at a time."""
 
     def __init__(self, journal: KeptJournal, secret: str, *, limit: int, clock: Clock = SYSTEM_CLOCK) -> None:
-        self._journal = journal
+        self.journal = journal
         self._signer = TokenSigner(secret)
         self._feed = Feed(journal)
         self._limit = limit
         self._by_tenant: Counter[int] = Counter()
+        self._heads: Counter[int] = Counter()
         self.clock = clock
 
     @property
@@ -129,14 +133,15 @@ class Watches:
         """Changes after the token, or from now on. The caller may list the prefix; whether it still may is asked again
         every `PERMISSION_SECONDS`. `shown`: it may list some keys only, and is asked about those of every change.
 
-        Raises `TooManyWatches`, `WatchTokenInvalid`, `WatchCursorExpired`, `WatchEnded`, `MetadataUnavailable`.
+        Raises `InvalidArgument`, `TooManyWatches`, `WatchTokenInvalid`, `WatchCursorExpired`, `WatchEnded` and
+        `MetadataUnavailable`.
         """
+        require_events(wanted.events)
         if self._feed.closed:
             raise WatchEnded
         bucket = wanted.bucket
         with self.place(bucket):
-            look, epoch = await self._journal.look()
-            place = self._feed.place_now(epoch) or ChangePlace(0, look.horizon_xid, look.now)
+            place, epoch = await self._now()
             if token:
                 named = self._signer.read(token, epoch, tenant_id=bucket.tenant_id, bucket_id=bucket.id)
                 if named is None:
@@ -148,6 +153,31 @@ class Watches:
             finally:
                 self._feed.leave(watch)
 
+    @asynccontextmanager
+    async def open_head(self, tenant_id: int, tenant_name: str) -> AsyncIterator[Watch[JournalEvent]]:
+        """Open a watch without a bucket, for a `TenantWatch`. Its position follows the journal.
+
+        Raises `TooManyWatches`, `WatchEnded` and `MetadataUnavailable`.
+        """
+        if self._feed.closed:
+            raise WatchEnded
+        if self._heads[tenant_id] >= MAX_TENANT_WATCHES:
+            raise TooManyWatches(MAX_TENANT_WATCHES, f"On all buckets, the tenant {tenant_name!r}")
+        self._heads[tenant_id] += 1
+        try:
+            with self._slot(tenant_id, tenant_name):
+                watch = self._feed.join(_NO_BUCKET, "", *await self._now())
+                try:
+                    yield watch
+                finally:
+                    self._feed.leave(watch)
+        finally:
+            self._heads[tenant_id] -= 1
+
+    async def _now(self) -> tuple[ChangePlace, str]:
+        look, epoch = await self.journal.look()
+        return self._feed.place_now(epoch) or ChangePlace(0, look.horizon_xid, look.now), epoch
+
     def close(self) -> None:
         """Ends all; clients go on at another node, with their last token."""
         self._feed.close()
@@ -157,23 +187,26 @@ class Watches:
 
     async def expired(self, bucket: BucketRecord, cause: ChangesDropped | EpochChanged) -> WatchCursorExpired:
         """With a token for all that the journal has."""
-        _, epoch = await self._journal.look()
-        oldest = self.write_token(bucket, epoch, ChangePlace(0, 0, await self._journal.kept_since()))
+        _, epoch = await self.journal.look()
+        oldest = self.write_token(bucket, epoch, ChangePlace(0, 0, await self.journal.kept_since()))
         if isinstance(cause, EpochChanged):
             return WatchCursorExpired(oldest, "the database was restored or failed over since")
         return WatchCursorExpired(oldest, "they are older than JOURNAL_RETENTION_SECONDS or JOURNAL_MAX_BYTES keeps")
 
+    def place(self, bucket: BucketRecord) -> AbstractContextManager[None]:
+        """Count one more watch for the bucket's tenant. Raises `TooManyWatches`."""
+        return self._slot(bucket.tenant_id, bucket.tenant_name)
+
     @contextmanager
-    def place(self, bucket: BucketRecord) -> Iterator[None]:
-        """One more watch, of whatever in the bucket. Raises `TooManyWatches`."""
+    def _slot(self, tenant_id: int, tenant_name: str) -> Iterator[None]:
         if self.count >= self._limit:
             raise TooManyWatches(self._limit, "This worker")
-        if self._by_tenant[bucket.tenant_id] >= max(1, self._limit // TENANT_SHARE):
-            raise TooManyWatches(self._limit // TENANT_SHARE, f"The tenant {bucket.tenant_name!r}")
-        self._by_tenant[bucket.tenant_id] += 1
+        if self._by_tenant[tenant_id] >= max(1, self._limit // TENANT_SHARE):
+            raise TooManyWatches(self._limit // TENANT_SHARE, f"The tenant {tenant_name!r}")
+        self._by_tenant[tenant_id] += 1
         metrics.WATCHES.set(self.count)
         try:
             yield
         finally:
-            self._by_tenant[bucket.tenant_id] -= 1
+            self._by_tenant[tenant_id] -= 1
             metrics.WATCHES.set(self.count)

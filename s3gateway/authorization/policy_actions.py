@@ -59,6 +59,7 @@ _OTHER_NAMES: Final[Mapping[str, str]] = {
     "ListBucketMetricsConfigurations": "s3:GetMetricsConfiguration",
     "ListBuckets": "s3:ListAllMyBuckets",
     "ListDirectoryBuckets": "s3express:ListAllMyDirectoryBuckets",
+    "ListenAllBuckets": "s3:ListAllMyBuckets",
     "ListenNotification": "s3:ListBucket",
     "ListMultipartUploads": "s3:ListBucketMultipartUploads",
     "ListObjects": "s3:ListBucket",

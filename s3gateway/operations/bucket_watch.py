@@ -1,32 +1,37 @@
-"""ListenNotification: the events of a bucket as they happen, in MinIO's form or as Server-Sent Events.
+"""Stream the events of one bucket, or of all buckets of the caller's tenant.
 
-minio-py's `listen_bucket_notification` and `mc watch` send it and get a line of JSON for each event. After a disconnect
-they begin with what happens then. Who accepts `text/event-stream` gets tokens to go on with. Must not know: how changes
-are found.
+minio-py and mc get a line of JSON for each event, and miss what happens while they are disconnected. A client that
+accepts `text/event-stream` gets Server-Sent Events with tokens to resume from, for one bucket only.
 """
 
 from __future__ import annotations
 
 import json
 import time
-from collections.abc import AsyncGenerator
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
+from contextlib import aclosing, suppress
 from dataclasses import replace
 from typing import Final
 
-from dataplane.errors import DomainError
+from dataplane.contracts import BucketRecord
+from dataplane.errors import AccessDenied, DomainError, InvalidArgument
 from dataplane.watch.errors import TooManyWatches, WatchCursorExpired, WatchEnded, WatchTokenInvalid
 from dataplane.watch.server_sent import CONTENT_TYPE, expired_event, server_sent_events
-from dataplane.watch.wanted import Wanted
-from dataplane.watch.watches import OpenWatch, Watches
+from dataplane.watch.tenant_watch import Permission, TenantWatch
+from dataplane.watch.wanted import BUCKET_CREATED, BUCKET_REMOVED, Wanted, WatchQuery, require_events
+from dataplane.watch.watches import QUIET_SECONDS, OpenWatch, Watches
 from s3gateway.auth.authenticate import find_credential
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from s3gateway.operations.object_list import VisibleObjects
+from s3gateway.routing.table import OPERATIONS
 
-_SIGN_OF_LIFE: Final = b" "
-"""Clients read lines, and take a blank before one for nothing."""
+MAX_BUCKETS: Final = 1_000
+"""The largest number of buckets that a tenant may have for a watch on all of them."""
+_KEEP_ALIVE: Final = b" "
+"""Clients read lines and ignore a space before one."""
+_ONE_BUCKET: Final = next(row for row in OPERATIONS if row.name == "ListenNotification")
 
 
 async def listen_notification(call: Call) -> Response:
@@ -34,18 +39,36 @@ async def listen_notification(call: Call) -> Response:
 
     With Server-Sent Events `after` or `Last-Event-ID` is a token, and `initial=true` lists the objects first.
     """
-    watches = call.services.watches
-    if watches is None:
+    wanted, server_sent = Wanted(call.bucket, *_query(call)), _wants_server_sent(call)
+    pieces = _pieces(call, _watches(call), wanted, server_sent=server_sent)
+    return await _respond(call, pieces, CONTENT_TYPE if server_sent else "application/json")
+
+
+async def listen_all_buckets(call: Call) -> Response:
+    """Stream the events of all buckets of the caller's tenant in this region that the caller may watch."""
+    return await _respond(call, _lines_of_all_buckets(call, _watches(call)), "application/json")
+
+
+def _watches(call: Call) -> Watches:
+    if call.services.watches is None:
         raise not_implemented("ListenNotification")
+    return call.services.watches
+
+
+def _query(call: Call) -> WatchQuery:
     query = call.request.query
     events = [value for name, value in query.pairs if name == "events"]
-    wanted = Wanted(call.bucket, events, query.get("prefix"), query.get("suffix"))
-    server_sent = CONTENT_TYPE in (call.request.header(b"accept") or "")
-    content_type = CONTENT_TYPE if server_sent else "application/json"
+    return WatchQuery(events, query.get("prefix"), query.get("suffix"))
+
+
+def _wants_server_sent(call: Call) -> bool:
+    return CONTENT_TYPE in (call.request.header(b"accept") or "")
+
+
+async def _respond(call: Call, pieces: AsyncGenerator[bytes, None], content_type: str) -> Response:
     headers = [(b"content-type", content_type.encode()), (b"cache-control", b"no-cache")]
-    pieces = _pieces(call, watches, wanted, server_sent=server_sent)
     try:
-        await anext(pieces)  # what a watch is refused with comes before the head of the reply
+        await anext(pieces)  # A refusal is raised before the first, empty piece.
     except TooManyWatches as error:
         raise S3Error("SlowDown", str(error)) from error
     except WatchEnded as error:
@@ -60,7 +83,9 @@ async def listen_notification(call: Call) -> Response:
 
 async def _pieces(call: Call, watches: Watches, wanted: Wanted, *, server_sent: bool) -> AsyncGenerator[bytes, None]:
     async def still_allowed() -> bool:
-        return await _may_still_list(call)
+        permission = await _permission(call, call.bucket)
+        # A watch that showed every key ends when only some are left.
+        return permission is not None and (permission.shown is None or call.authorization.visible is not None)
 
     query = call.request.query
     token = (call.request.header(b"last-event-id") or query.get("after")) if server_sent else ""
@@ -79,25 +104,82 @@ async def _pieces(call: Call, watches: Watches, wanted: Wanted, *, server_sent: 
 
 
 async def _lines(watch: OpenWatch, wanted: Wanted) -> AsyncGenerator[bytes, None]:
-    yield _SIGN_OF_LIFE  # the client gets the head now, not with the first event
-    with suppress(DomainError):  # the client asks again, and is told then
+    yield _KEEP_ALIVE  # The client gets the headers now, not with the first event.
+    with suppress(DomainError):  # The client reconnects and gets the error then.
         async for events in watch.news():
-            lines = [json.dumps({"Records": [wanted.record(event)]}, separators=(",", ":")) for event in events]
-            yield "".join(f"{line}\n" for line in lines).encode() or _SIGN_OF_LIFE
+            yield _json_lines(map(wanted.minio_record, events)) or _KEEP_ALIVE
 
 
-async def _may_still_list(call: Call) -> bool:
-    """As if the request came again now: with the present permissions of the caller, policies and ACL of the bucket."""
+async def _lines_of_all_buckets(call: Call, watches: Watches) -> AsyncGenerator[bytes, None]:
+    query, tenant_id = _query(call), call.tenant_id
+    if tenant_id is None:
+        raise S3Error("AccessDenied")
+    require_events(query.events, BUCKET_CREATED, BUCKET_REMOVED)
+    async with watches.open_head(tenant_id, call.owner) as head:
+        watch = TenantWatch(watches.journal, _CallerBuckets(call, tenant_id), query, watches.clock)
+        if not await watch.start() and call.authorization.lists_usable:
+            raise S3Error("AccessDenied")
+        if _wants_server_sent(call):
+            raise invalid_argument(
+                "Accept", CONTENT_TYPE, "Server-Sent Events are for one bucket: name it in the path."
+            )
+        yield b""
+        yield _KEEP_ALIVE
+        sent_at = watches.clock.monotonic()
+        with suppress(DomainError):  # The client reconnects and gets the error then.
+            async with aclosing(watch.records(head)) as batches:
+                async for records in batches:
+                    if records or watches.clock.monotonic() - sent_at >= QUIET_SECONDS:
+                        sent_at = watches.clock.monotonic()
+                        yield _json_lines(records) or _KEEP_ALIVE
+
+
+def _json_lines(records: Iterable[Mapping[str, object]]) -> bytes:
+    return "".join(json.dumps({"Records": [record]}, separators=(",", ":")) + "\n" for record in records).encode()
+
+
+class _CallerBuckets:
+    """The buckets of the caller's tenant, for a `TenantWatch`."""
+
+    def __init__(self, call: Call, tenant_id: int) -> None:
+        self._call = call
+        self._tenant_id = tenant_id
+
+    async def current(self) -> Sequence[BucketRecord]:
+        """Raises `AccessDenied` once the request itself would be refused, and `InvalidArgument`."""
+        call = self._call
+        if await _authorize_again(call, None) is None:
+            raise AccessDenied("The permission to list buckets was withdrawn.")
+        buckets = await call.directory.list_buckets(self._tenant_id, limit=MAX_BUCKETS + 1)
+        if len(buckets) > MAX_BUCKETS:
+            raise InvalidArgument("bucket", "", f"The tenant has more than {MAX_BUCKETS:,} buckets; name one to watch")
+        return [bucket for bucket in buckets if bucket.region == call.settings.region]
+
+    async def permission(self, bucket: BucketRecord) -> Permission | None:
+        return await _permission(self._call, bucket)
+
+
+async def _permission(call: Call, bucket: BucketRecord) -> Permission | None:
+    again = await _authorize_again(call, bucket)
+    if again is None:
+        return None
+    return Permission(None if again.authorization.visible is None else again.authorization.listed)
+
+
+async def _authorize_again(call: Call, bucket: BucketRecord | None) -> Call | None:
+    """Authorize the request under the present rules, as a watch on `bucket` if given. Return None if it is refused."""
     context = replace(call.context, bucket=None)
     again = Call(context, call.services, call.stream, call.flight)
     try:
         if context.principal is not None:
             access_key, token = context.principal.access_key, call.request.security_token
             context.principal = (await find_credential(call.directory, access_key, token, time.time())).principal
-        context.bucket = await again.find_bucket(context.bucket_name)
+        if bucket is not None:
+            context.operation, context.bucket_name = _ONE_BUCKET, bucket.name
+            context.bucket = await again.find_bucket(bucket.name)
+            if context.bucket.id != bucket.id:
+                return None
         await again.authorization.before_look_up()
     except S3Error:
-        return False
-    if again.authorization.visible is not None and call.authorization.visible is None:
-        return False  # all was shown so far
-    return context.bucket.id == call.bucket.id
+        return None
+    return again

@@ -51,6 +51,17 @@ _BUCKETS = (
         per_bucket=True,
     ),
     Operation(
+        "ListenAllBuckets",
+        "GET",
+        Scope.SERVICE,
+        BUCKET_LIST,
+        module="bucket_watch",
+        support=_SERVED,
+        required=("events",),
+        needs_bucket=False,
+        per_bucket=True,
+    ),
+    Operation(
         "ListDirectoryBuckets",
         "GET",
         Scope.SERVICE,

@@ -1,7 +1,8 @@
-"""ListenNotification as Server-Sent Events; minio-py's form is in tests/interop."""
+"""ListenNotification as Server-Sent Events and in MinIO's format. The real clients are in tests/interop."""
 
 from __future__ import annotations
 
+from contextlib import closing
 from typing import Any
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.request_signing import Credential
 from anvil_site.management.watch_client import Told, WatchRefused, follow
+from tests.support.requests.listen import listening
 from tests.support.s3_node import App, S3Node
 
 EVERYTHING = (("events", "s3:*"),)
@@ -72,3 +74,24 @@ def test_a_token_of_another_bucket(s3_node: S3Node, bucket: str, s3: Any) -> Non
 def test_names_that_are_no_events(s3_node: S3Node, bucket: str) -> None:
     reply = s3_node.main.raw("GET", f"/{bucket}", "events=everything")
     assert (reply.status, reply.code) == (400, "InvalidArgument")
+
+
+def test_a_watch_for_events_that_are_never_sent_is_refused(s3_node: S3Node, bucket: str) -> None:
+    reply = s3_node.main.raw("GET", f"/{bucket}", "events=s3:ObjectAccessed:*")
+    assert (reply.status, reply.code) == (400, "InvalidArgument")
+    assert b"s3:ObjectCreated:*, s3:ObjectRemoved:*" in reply.body
+
+
+def test_keys_are_plain_for_minio_and_given_both_ways_in_server_sent_events(
+    s3_node: S3Node, s3: Any, bucket: str
+) -> None:
+    key = "day=1/Müller a+b 100%.txt"
+    with (
+        listening(s3_node.main, f"/{bucket}") as lines,
+        closing(follow(caller(s3_node.main), bucket, EVERYTHING, "")) as events,
+    ):
+        next(events)
+        s3.put_object(Bucket=bucket, Key=key)
+        assert next(lines) == ("s3:ObjectCreated:Put", bucket, key)
+        change = next(told for told in events if told.kind == "change")
+    assert (change.data["key"], keys(change)) == (key, "day%3D1/M%C3%BCller+a%2Bb+100%25.txt")

@@ -28,9 +28,11 @@ BY_DESIGN: Final[Mapping[str, Mapping[str, tuple[int, str]]]] = {
         # Unsigned, the root is the page that says that the node is alive.
         "ListBuckets": (200, ""),
         "ListDirectoryBuckets": (200, ""),
+        "ListenAllBuckets": (200, ""),
     },
     "another tenant": {
         "ListBuckets": (200, ""),  # his own
+        "ListenAllBuckets": (400, "InvalidArgument"),  # allowed for its own buckets, but not in this format
         "CreateBucket": (409, "BucketAlreadyExists"),  # names are the same for all tenants
         # Not served, and about no bucket that he could be kept from.
         "ListDirectoryBuckets": (501, "NotImplemented"),
@@ -128,6 +130,7 @@ def test_the_owner_is_refused_nothing(answers_to_the_owner: tuple[str, Mapping[s
     _, answers = answers_to_the_owner
     wrong = {name: answer for name, answer in answers.items() if answer[0] in (400, 403)}
     assert wrong == {
+        "ListenAllBuckets": (400, "InvalidArgument"),  # it asks for Server-Sent Events
         "ListenNotification": (400, "InvalidArgument"),  # its token is none
         "PostBucketLogging": (400, "InvalidArgument"),  # it has no log that could be delivered
         "PutBucketReplication": (400, "InvalidRequest"),  # its destination does not exist

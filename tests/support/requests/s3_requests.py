@@ -175,6 +175,8 @@ def _put_search_index(app: App, aim: Aim) -> Reply:
 
 
 _BY_HAND: Final[Mapping[str, Callable[[App, Aim], Reply]]] = {
+    # Server-Sent Events are refused after authorization, so an authorized caller does not wait for events.
+    "ListenAllBuckets": lambda app, aim: app.raw("GET", "/", "events=s3:*", headers={"accept": "text/event-stream"}),
     "ListenNotification": _listen,
     "PostObject": _post_object,
     "PostBucketLogging": lambda app, aim: app.raw("POST", f"/{aim.bucket}", "logging"),

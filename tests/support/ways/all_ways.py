@@ -33,6 +33,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
         *(f"BucketService.{name}" for name in ("CreateBucket", "GetBucket", "ListBuckets", "DeleteBucket")),
         *(f"SearchService.{name}" for name in ("CreateIndex", "GetIndex", "ListIndexes", "DeleteIndex")),
     ),
+    "It authorizes each bucket as ListenNotification, and has a test of its own with Deny.": ("ListenAllBuckets",),
     "Leases are rows beside the objects, and show nothing of them.": tuple(
         f"LeaseService.{name}" for name in ("AcquireLease", "RenewLease", "ReleaseLease", "ListLeases")
     ),

@@ -28,6 +28,7 @@ OF_PERSONALDB = {
     "GetPersonalDbProjections",
 }
 BEYOND_BOTOCORE = {
+    "ListenAllBuckets",
     "ListenNotification",
     "PostBucketLogging",
     "PostObject",
