@@ -11,6 +11,7 @@ from typing import Any
 import apsw
 
 from anvil.personaldb.format.entries import PROJECTION, ROWS, Kind
+from anvil.personaldb.format.full_text import virtual_tables
 from anvil.personaldb.format.history import derive
 from anvil.personaldb.format.row_names import MAX_NAME_BYTES, MAX_ROWS, Shared, row_name
 from anvil.personaldb.format.schema import (
@@ -63,6 +64,8 @@ def _snapshot(data: bytes, tables: dict[str, Any]) -> dict[str, Any]:
     database = apsw.Connection(":memory:")
     try:
         database.deserialize("main", data)
+        if virtual_tables(database):  # before the check, which would read their indexes
+            raise NotShareable("the snapshot has a virtual table, and may only have ordinary ones")
         if list(database.execute("PRAGMA quick_check(1)")) != [("ok",)]:
             raise NotShareable("the snapshot is damaged")
         found = _described(database)

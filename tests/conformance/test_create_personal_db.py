@@ -16,7 +16,8 @@ def test_what_cannot_be_synced_is_refused_by_name(s3_node: S3Node, bucket: str, 
     for number, (table, reason) in enumerate(
         (
             ("CREATE TABLE lines (text, _rowid_)", "'lines' has no PRIMARY KEY"),
-            ("CREATE VIRTUAL TABLE words USING fts5(text)", "'words' is virtual"),
+            ("CREATE VIRTUAL TABLE places USING rtree(id, x, y)", "'places' is virtual and uses the module 'rtree'"),
+            ("CREATE VIRTUAL TABLE words USING fts5(text, content=gone)", "'words' cannot be rebuilt (no such table"),
         )
     ):
         device = Device(tmp_path / str(number), s3_node.main)

@@ -18,6 +18,7 @@ from anvil.personaldb.engine.conflicts import Conflict, Policy
 from anvil.personaldb.engine.implicit_references import named_references, parents_first
 from anvil.personaldb.engine.resurrected_rows import Place, most_alike
 from anvil.personaldb.engine.unique_conflicts import refer_to_others
+from anvil.personaldb.format.full_text_links import full_text_references
 from anvil.personaldb.format.schema import Table
 from anvil.personaldb.format.tables import (
     Change,
@@ -87,6 +88,7 @@ def _unite(
     operations = {(one.table, one.key(tables[one.table])): one.operation for one in changes_in(theirs)}
     declared = references(database, tables)
     named = named_references(tables, declared)
+    named += full_text_references(database, tables, [*declared, *named])
     for name, table in tables.items():
         if not table.integer_key:
             continue
@@ -149,6 +151,7 @@ def _renumber(database: apsw.Connection, tables: Tables, theirs: bytes, past: Pa
     found = changes_in(theirs)
     declared = references(database, tables)
     named = named_references(tables, declared)
+    named += full_text_references(database, tables, [*declared, *named])
     for name in parents_first(tables, [*declared, *named]):
         table = tables[name]
         if not table.integer_key:

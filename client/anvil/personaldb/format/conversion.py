@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import apsw
 
+from anvil.personaldb.format.full_text import detach_full_text
 from anvil.personaldb.format.schema import NotShareable, Schema, make_schema, set_numbers, tables_of
 from anvil.personaldb.format.values import name_of
 
@@ -18,6 +19,7 @@ def convert(database: apsw.Connection, old: Schema, new: Schema, *, only_tables:
     gone = set(old.statements) - set(new.statements)
     coming = set(new.statements) - set(old.statements)
     rebuilt = {name for kind, name, _ in gone | coming if kind == "table"}
+    detach_full_text(database)
     database.execute("PRAGMA legacy_alter_table = ON")  # others that name a table go on meaning the new one
     try:
         for kind in () if only_tables else ("trigger", "view", "index"):

@@ -13,6 +13,7 @@ import apsw
 
 from anvil.personaldb.format.conversion import convert
 from anvil.personaldb.format.entries import READER, Kind
+from anvil.personaldb.format.full_text_projection import ordinary_tables, with_full_text
 from anvil.personaldb.format.row_names import Shared, row_name
 from anvil.personaldb.format.schema import (
     ROW_NUMBER,
@@ -53,11 +54,11 @@ def derive(entries: Iterable[tuple[Kind, bytes]], wanted: Mapping[str, Any], rea
         schema = take_step(database, schema, kind, payload)
     database.execute("ATTACH ':memory:' AS derived")
     tables = tables_of(database)
-    for name, of_table in wanted.items():
+    for name, of_table in ordinary_tables(schema, wanted).items():
         if name not in tables:
             raise NotShareable(f"there is no table {name!r}: there are {', '.join(tables)}")
         _derive_table(database, name, tables[name], of_table, readers)
-    return database.serialize("derived")
+    return with_full_text(database, schema, wanted)
 
 
 def _derive_table(

@@ -13,14 +13,18 @@ from typing import Any, Final
 
 import apsw
 
-FORMAT: Final = 1
+from anvil.personaldb.format import full_text
+from anvil.personaldb.format.errors import NotShareable as NotShareable  # noqa: PLC0414 - exported from here too
+
+FORMAT: Final = 2
+"""The newest format of schema documents. One that needs nothing from it is written in format 1."""
 OWN_PREFIX: Final = "_anvil"
 """Of tables in the file beside the shared one."""
 SNAPSHOT_TABLE: Final = f"{OWN_PREFIX}_schema"
 MAX_SCHEMA_BYTES: Final = 1 << 20
 ROW_NUMBER: Final = "_rowid_"
 """What SQLite calls the number of a row. It is the key in tables that have no other; VACUUM may give new ones."""
-_MADE_FIRST: Final = ("table", "index", "view", "trigger")
+_MADE_FIRST: Final = ("table", "index", "view", "trigger", full_text.VIRTUAL_TABLE, full_text.SETTINGS)
 _REFUSED: Final = frozenset(
     (apsw.SQLITE_ATTACH, apsw.SQLITE_DETACH, apsw.SQLITE_PRAGMA, apsw.SQLITE_CREATE_VTABLE, apsw.SQLITE_DROP_TABLE)
 )
@@ -32,10 +36,6 @@ _TABLE_STATEMENTS: Final = (
 )
 _described: Final[dict[tuple[Any, ...], dict[str, Table]]] = {}
 """The last tables, by the statements that make them: a sync asks for them several times, a replay for each entry."""
-
-
-class NotShareable(ValueError):
-    """Something that cannot be synced. The message names it and says what to do."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +67,7 @@ class Schema:
 
     def document(self) -> bytes:
         fields = {
-            "format": FORMAT,
+            "format": FORMAT if any(kind == full_text.VIRTUAL_TABLE for kind, _, _ in self.statements) else 1,
             "statements": [list(statement) for statement in self.statements],
             "user_version": self.user_version,
             "application_id": self.application_id,
@@ -80,7 +80,7 @@ def read_document(data: bytes) -> Schema:
     """Raises `NotShareable`."""
     try:
         fields = json.loads(data)
-        if fields["format"] != FORMAT:
+        if fields["format"] not in range(1, FORMAT + 1):
             raise NotShareable(f"the schema has the format {fields['format']!r}; this version knows {FORMAT}")
         statements = tuple((str(kind), str(name), str(sql)) for kind, name, sql in fields["statements"])
         declared = tuple((str(name), str(column), str(parent)) for name, column, parent in fields.get("references", ()))
@@ -97,6 +97,7 @@ def read_schema(database: apsw.Connection) -> Schema:
     for kind, name, sql in database.execute("SELECT type, name, sql FROM main.sqlite_schema WHERE sql IS NOT NULL"):
         if not name.startswith(("sqlite_", OWN_PREFIX)):
             found.append((kind, name, sql))
+    found = full_text.shared_statements(database, found)
     found.sort(key=lambda statement: (_MADE_FIRST.index(statement[0]), statement[1]))
     schema = Schema(tuple(found), _pragma(database, "user_version"), _pragma(database, "application_id"))
     if len(schema.document()) > MAX_SCHEMA_BYTES:
@@ -119,8 +120,8 @@ def read_snapshot_schema(database: apsw.Connection) -> Schema:
     return read_document(document)
 
 
-def make_schema(database: apsw.Connection, schema: Schema, kinds: tuple[str, ...] = _MADE_FIRST) -> None:
-    """In an empty file. Raises `NotShareable`."""
+def make_schema(database: apsw.Connection, schema: Schema, kinds: tuple[str, ...] = _MADE_FIRST[:4]) -> None:
+    """In an empty file. Full-text tables are created with the indexes. Raises `NotShareable`."""
     database.authorizer = _authorize
     try:
         for kind, name, sql in schema.statements:
@@ -135,6 +136,8 @@ def make_schema(database: apsw.Connection, schema: Schema, kinds: tuple[str, ...
         raise NotShareable(f"the {kind} {name!r} cannot be made: {error}{hint}") from error
     finally:
         database.authorizer = None
+    if "index" in kinds:
+        full_text.create_full_text(database, schema.statements)
     set_numbers(database, schema)
 
 
@@ -155,13 +158,12 @@ def tables_of(database: apsw.Connection) -> dict[str, Table]:
 
 
 def _tables(database: apsw.Connection) -> Iterator[tuple[str, Table]]:
+    unsynced = full_text.unsynced_tables(database)
     for name, kind, without_rowid in list(
         database.execute("SELECT name, type, wr FROM pragma_table_list WHERE schema = 'main' ORDER BY name")
     ):
-        if kind == "view" or name.startswith(("sqlite_", OWN_PREFIX)):
+        if kind == "view" or name in unsynced or name.startswith(("sqlite_", OWN_PREFIX)):
             continue
-        if kind != "table":
-            raise NotShareable(f"the table {name!r} is virtual (full-text search, for instance): such cannot be synced")
         listed = list(database.execute('SELECT name, type, pk, "notnull", hidden FROM pragma_table_xinfo(?)', (name,)))
         columns = [found for *found, hidden in listed if not hidden]
         key = sorted((place, number) for number, (_, _, place, _) in enumerate(columns) if place)

@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 import apsw
 
+from anvil.personaldb.format.full_text import reindexing
 from anvil.personaldb.format.schema import Table
 from anvil.personaldb.format.values import Row, bound, equal, mark, name_of, rows_of, selected
 
@@ -331,10 +332,11 @@ def references(database: apsw.Connection, tables: Tables) -> list[Reference]:
 
 
 def in_transaction(database: apsw.Connection, work: Callable[[], Result]) -> Result:
-    """Writes are durable after it, or have not happened."""
+    """Run `work` and bring the full-text indexes up to date. All writes are then durable, or have not happened."""
     database.execute("BEGIN IMMEDIATE")
     try:
-        result = work()
+        with reindexing(database):
+            result = work()
     except BaseException:
         database.execute("ROLLBACK")
         raise
