@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from itertools import groupby
 from operator import itemgetter
 from typing import NamedTuple
 
-from dataplane.indexes.analysis_v1 import WORD, fold
+from dataplane.indexes.analysis import tokens
+from dataplane.indexes.query_tree import Term
 
 
 class Part(NamedTuple):
@@ -15,41 +16,17 @@ class Part(NamedTuple):
     is_match: bool
 
 
-def marked(snippet: str, wanted: Iterable[str]) -> list[Part]:
-    """`wanted`: words, phrases in quotes and beginnings with a star, as they were typed."""
-    whole: set[str] = set()
-    beginnings: list[str] = []
-    dense: list[str] = []
-    for piece in wanted:
-        if piece.startswith("-"):
-            continue
-        found = list(WORD.finditer(fold(piece)))
-        for place, word in enumerate(found):
-            if word["dense"] is not None:
-                dense.append(word[0])
-            elif place == len(found) - 1 and piece.rstrip('"').endswith("*"):
-                beginnings.append(word[0])
-            else:
-                whole.add(word[0])
+def marked(snippet: str, wanted: Iterable[Term]) -> list[Part]:
+    """Split the snippet into the parts that match a word of the terms, and the rest."""
+    words = [word for term in wanted for word in term.words]
     flags = bytearray(len(snippet))
-    for run in WORD.finditer(snippet):
-        text, start, end = fold(run[0]), run.start(), run.end()
-        if run["dense"] is not None:
-            places = [(start + at, min(start + at + length, end)) for at, length in _places(text, dense)]
-        else:
-            places = [(start, end)] if text in whole or text.startswith(tuple(beginnings)) else []
-        for first, last in places:
-            flags[first:last] = b"\1" * (last - first)
+    for token in tokens(snippet):
+        for word in words:
+            if token.text == word.text or (word.prefix and token.text.startswith(word.text)):
+                # A single character of a dense script matches the pair that it begins.
+                end = token.start + 1 if word.dense and word.prefix and len(word.text) == 1 else token.end
+                flags[token.start : end] = b"\1" * (end - token.start)
     return [
         Part("".join(character for character, _ in group), bool(is_match))
         for is_match, group in groupby(zip(snippet, flags, strict=True), key=itemgetter(1))
     ]
-
-
-def _places(text: str, wanted: Iterable[str]) -> Iterator[tuple[int, int]]:
-    """In a script without spaces: where, and how long."""
-    for each in wanted:
-        at = text.find(each)
-        while at >= 0:
-            yield at, len(each)
-            at = text.find(each, at + len(each))

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
 from control.objects.client import BucketObjects, StoreRefusal
 from control.objects.marks import Part, marked
-from control.objects.typed_search import TypedSearch, pieces
-from dataplane.indexes.query_tree import MAX_TERMS
+from control.objects.typed_search import TypedSearch
+from dataplane.indexes.query_tree import MAX_TERMS, Term, parse_tree
 
 _INDEX: Final = [("searchIndex", "")]
 _NONE: Final = "NoSuchConfiguration"
@@ -36,6 +36,9 @@ class Found:
     """Not all objects were compared."""
     any_word: bool = False
     """One of the words was enough."""
+    names_only: bool = False
+    notices: Mapping[str, str] = field(default_factory=dict)
+    """Messages by their codes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,18 +56,25 @@ class IndexState:
 def search(
     objects: BucketObjects, typed: TypedSearch, *, prefix: str, token: str, limit: int, any_word: bool = False
 ) -> Found | None:
-    """None: words cannot be searched, for want of a text index or until it is built. Raises `StoreRefusal`."""
+    """Return None while the text index is unavailable. Raises `StoreRefusal`."""
     any_word = any_word or len(typed.text.split()) > MAX_TERMS
-    body = json.dumps({**typed.document(), "any_word": any_word, "limit": limit, "token": token}).encode()
+    asked = {**typed.document(), "any_word": any_word, "names_while_building": True, "limit": limit, "token": token}
     query = [("search", ""), *([("prefix", prefix)] if prefix else [])]
     try:
-        page = json.loads(objects.ask("POST", query=query, body=body).body)
+        page = json.loads(objects.ask("POST", query=query, body=json.dumps(asked).encode()).body)
     except StoreRefusal as refusal:
-        if typed.text and (refusal.code == _NONE or refusal.status == _NOT_READY):
+        if typed.text and refusal.status == _NOT_READY:
             return None
         raise
-    wanted = list(pieces(typed.text))
-    return Found([_hit(each, wanted) for each in page["hits"]], page["next_token"] or "", page["incomplete"], any_word)
+    wanted = parse_tree(typed.text, any_word=any_word).terms if typed.text else ()
+    return Found(
+        [_hit(each, wanted) for each in page["hits"]],
+        page["next_token"] or "",
+        page["incomplete"],
+        any_word,
+        page.get("names_only", False),
+        {notice["code"]: notice["message"] for notice in page.get("notices", ())},
+    )
 
 
 def index_of(objects: BucketObjects) -> IndexState | None:
@@ -86,12 +96,12 @@ def index_of(objects: BucketObjects) -> IndexState | None:
     )
 
 
-def make_index(objects: BucketObjects) -> None:
+def make_index(objects: BucketObjects, language: str) -> None:
     """Of the whole bucket; one that is there is built again."""
-    objects.ask("PUT", query=_INDEX, body=b"{}")
+    objects.ask("PUT", query=_INDEX, body=json.dumps({"language": language}).encode())
 
 
-def _hit(found: Mapping[str, Any], wanted: Sequence[str]) -> Hit:
+def _hit(found: Mapping[str, Any], wanted: Sequence[Term]) -> Hit:
     return Hit(
         found["key"],
         found["size"],

@@ -10,10 +10,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from datetime import date
 from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
+from dataplane.indexes.query_tree import QUOTES
 
 _PIECE: Final = re.compile(r'-?"[^"]*(?:"|$)|(?:[^\s"]|"[^"]*(?:"|$))+')
 _CONDITION: Final = re.compile(
@@ -28,7 +28,6 @@ _OPPOSITES: Final[Mapping[str, str]] = {
 _NUMBER: Final = re.compile(r"-?[0-9]{1,15}(\.[0-9]{1,15})?")
 _SIZE: Final = re.compile(r"(?P<number>[0-9]{1,15}(\.[0-9]{1,15})?) ?(?P<unit>[kmgt]?)i?b?", re.IGNORECASE)
 _UNITS: Final = "kmgt"
-_PERIOD: Final = re.compile(r"(?P<year>[0-9]{4})(-(?P<month>[0-9]{2})(-(?P<day>[0-9]{2}))?)?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +52,7 @@ def read_typed(typed: str) -> TypedSearch:
     conditions: list[dict[str, Any]] = []
     for piece in pieces(typed):
         if found := _CONDITION.fullmatch(piece):
-            conditions += _conditions(found)
+            conditions.append(_condition(found))
         elif piece.startswith("*.") and len(piece) > len("*."):
             endings.append(piece[1:])
         else:
@@ -65,24 +64,24 @@ def read_typed(typed: str) -> TypedSearch:
 
 def pieces(typed: str) -> Iterator[str]:
     """Words, phrases in quotes, and conditions."""
-    yield from (found[0] for found in _PIECE.finditer(typed))
+    yield from (found[0] for found in _PIECE.finditer(typed.translate(QUOTES)))
 
 
-def _conditions(found: re.Match[str]) -> list[dict[str, Any]]:
+def _condition(found: re.Match[str]) -> dict[str, Any]:
     name, value = found["name"], found["value"].strip('"')
     operator = _OPERATORS[found["operator"]]
     if found["minus"]:
         operator = _OPPOSITES[operator]
     match name:
         case "size":
-            return [{name: {operator: _bytes(value)}}]
-        case "modified" if period := _period(value):
-            return [{name: each} for each in _within(operator, *period)]
+            return {name: {operator: _bytes(value)}}
+        case "modified":
+            return {name: {operator: value}}
     if value.endswith("*") and operator == "$eq":
-        return [{name: {"$startsWith": value[:-1]}}]
+        return {name: {"$startsWith": value[:-1]}}
     if operator in ("$eq", "$ne") or not _NUMBER.fullmatch(value):
-        return [{name: {operator: value}}]
-    return [{name: {operator: float(value)}}]
+        return {name: {operator: value}}
+    return {name: {operator: float(value)}}
 
 
 def _bytes(value: str) -> int:
@@ -91,36 +90,3 @@ def _bytes(value: str) -> int:
         raise InvalidArgument("size", value[:64], "it must be a number with or without a unit, as 1024, 20kb or 1.5gb")
     power = _UNITS.index(found["unit"].lower()) + 1 if found["unit"] else 0
     return round(float(found["number"]) * (1 << 10 * power))
-
-
-def _period(value: str) -> tuple[str, str] | None:
-    """The first day of a day, month or year, and the first one after it. None: `value` is something else."""
-    found = _PERIOD.fullmatch(value)
-    if found is None:
-        return None
-    year, month, day = int(found["year"]), int(found["month"] or 1), int(found["day"] or 1)
-    try:
-        start = date(year, month, day)
-        if found["day"]:
-            end = date.fromordinal(start.toordinal() + 1)
-        elif found["month"]:
-            end = date(year + month // 12, month % 12 + 1, 1)
-        else:
-            end = date(year + 1, 1, 1)
-    except (ValueError, OverflowError):
-        raise InvalidArgument("modified", value, "there is no such day") from None
-    return start.isoformat(), end.isoformat()
-
-
-def _within(operator: str, start: str, end: str) -> list[dict[str, Any]]:
-    """`modified:2026-01` is any time of that month, `modified>2026-01-01` from the next day on."""
-    match operator:
-        case "$eq":
-            return [{"$gte": start}, {"$lt": end}]
-        case "$gt":
-            return [{"$gte": end}]
-        case "$lte":
-            return [{"$lt": end}]
-        case "$ne":
-            raise InvalidArgument("modified", start, "search before (modified<...) or after it (modified>...)")
-    return [{operator: start}]

@@ -20,9 +20,8 @@ MAX_ANY: Final = 64
 """The limit on terms when one of them is enough. It is higher because people then ask whole sentences."""
 
 # Typographic double quotes, guillemets, corner brackets, and the full-width forms of the operators.
-_OPERATORS: Final = str.maketrans(
-    {**dict.fromkeys("“”„‟«»「」『』〝〞〟\uff02", '"'), "\uff0d": "-", "\u2212": "-", "\uff0a": "*"}
-)
+QUOTES: Final = str.maketrans(dict.fromkeys("“”„‟«»「」『』〝〞〟\uff02", '"'))
+_OPERATORS: Final = QUOTES | str.maketrans("\uff0d\u2212\uff0a", "--*")
 _PIECE: Final = re.compile(r'(?P<minus>-?)(?:"(?P<phrase>[^"]*)(?:"(?P<star>\*?)|$)|(?P<word>[^\s"]+))')
 _MISPLACED_OR: Final = 'OR must stand between two words or phrases; to search for the word itself, write "OR" in quotes'
 _EXCLUDED_OR: Final = "OR cannot join an excluded word; put exclusions after the alternatives, as in: cat OR dog -bird"

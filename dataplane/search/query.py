@@ -22,7 +22,9 @@ _MAX_KEY: Final = 1_024
 _MEMBERS: Final[Mapping[str, Any]] = {
     "text": "", "any_word": False, "semantic": False, "filter": None, "suffix": "", "order_by": "",
     "descending": False, "facets": [], "near": None, "fresh": False, "after": None, "limit": DEFAULT_HITS, "token": "",
+    "names_only": False, "names_while_building": False,
 }  # fmt: skip
+_FLAGS_FOR_ALL_PAGES: Final = ("any_word", "names_only")
 _SAME_FOR_ALL_PAGES: Final = ("suffix", "filter", "text", "order_by", "descending")
 
 
@@ -59,6 +61,10 @@ class Query:
     token: str = ""
     asked: tuple[Any, ...] = ()
     """What is the same for all pages, as it was written."""
+    names_only: bool = False
+    """Search the text in names only, even if the bucket has a text index."""
+    names_while_building: bool = False
+    """Search names instead of failing while the text index is built for the first time."""
 
     @property
     def tells_of_tags(self) -> bool:
@@ -75,7 +81,7 @@ def parse_query(document: object, *, prefix: str = "") -> Query:
     said = {**_MEMBERS, **document, "prefix": prefix}
     for name in ("prefix", "suffix", "token", "text", "order_by"):
         _require_text(name, said[name])
-    for name in ("any_word", "semantic", "fresh", "descending"):
+    for name in ("any_word", "semantic", "fresh", "descending", "names_only", "names_while_building"):
         if not isinstance(said[name], bool):
             raise InvalidArgument(name, str(said[name])[:64], "it must be true or false")
     if said["text"] and said["order_by"]:
@@ -99,7 +105,9 @@ def parse_query(document: object, *, prefix: str = "") -> Query:
         _change(said["after"]),
         limit,
         said["token"],
-        (prefix, *(said[name] for name in _SAME_FOR_ALL_PAGES), *(["any_word"] if said["any_word"] else [])),
+        (prefix, *(said[name] for name in _SAME_FOR_ALL_PAGES), *filter(said.get, _FLAGS_FOR_ALL_PAGES)),
+        said["names_only"],
+        said["names_while_building"],
     )
 
 
@@ -110,6 +118,8 @@ def _meaning(said: Mapping[str, Any]) -> str:
         raise InvalidArgument(
             "semantic", "true", "it is about the meaning of `text`, and `near` about that of a vector"
         )
+    if said["names_only"]:
+        raise InvalidArgument("names_only", "true", "`semantic` searches contents; leave out one of the two")
     _require_one_page(said, "semantic")
     return parse_tree(said["text"], any_word=said["any_word"]).plain_text
 

@@ -27,6 +27,8 @@ from dataplane.metadata.listings.key_ranges import common, without
 from dataplane.metadata.listings.object_search import RowSearch
 from dataplane.search.facets import COUNTED, facets_document
 from dataplane.search.fence import Fence
+from dataplane.search.names import names_of
+from dataplane.search.notices import Notice
 from dataplane.search.page_token import PageTokens
 from dataplane.search.query import Query
 from dataplane.search.walks import MayRead, Reader, Walk
@@ -49,13 +51,20 @@ class Page:
     """By key."""
     facets: dict[str, Any] | None = None
     """Only of a first page."""
+    names_only: bool = False
+    """Whether the text was searched in names only, not in contents."""
+    notices: Sequence[Notice] = ()
 
     def document(self) -> dict[str, Any]:
         hits = [described(version, with_tags=self.with_tags) for version in self.hits]
         for hit in hits:
             if hit["key"] in self.snippets:
                 hit["snippet"] = self.snippets[hit["key"]]
-        page = {"hits": hits, "next_token": self.next_token, "incomplete": self.incomplete}
+        page: dict[str, Any] = {"hits": hits, "next_token": self.next_token, "incomplete": self.incomplete}
+        if self.names_only:
+            page["names_only"] = True
+        if self.notices:
+            page["notices"] = [notice._asdict() for notice in self.notices]
         return page if self.facets is None else {**page, "facets": self.facets}
 
 
@@ -85,31 +94,51 @@ class Searches:
         place = self._tokens.read(query.token, bound_to) if query.token else ""
         rows = RowSearch(self._reads, bucket.id, query.filter, suffix=query.suffix)
         walk = Walk(rows, reader, query.limit, query.tells_of_tags, self._bounds.compared)
-        snippets: dict[str, str] = {}
-        matches, cut = None, False
         if query.text is not None:
-            index = await self._ready_index(bucket, query)
-            bounds = self._bounds._replace(ranked=COUNTED) if query.facets else self._bounds
-            search = self._words.search(
-                self._reads, index, query.text, bounds, wanted=query.filter, suffix=query.suffix
-            )
-            matches, cut = await _matches(search, reader)
-            found = await walk.by_rank(matches, place)
-            found = found._replace(incomplete=cut and found.place is None)
-            snippets = await asyncio.to_thread(_snippets, search.text, await self._documents.bodies(index, found.hits))
-        elif query.order_by:
+            page = await self._text_page(bucket, query, query.text, walk, place)
+        else:
+            page = await self._filtered_page(bucket, query, walk, place)
+        if page.next_token is None:
+            return page
+        return replace(page, next_token=self._tokens.write(page.next_token, bound_to))
+
+    async def _filtered_page(self, bucket: BucketRecord, query: Query, walk: Walk, place: str) -> Page:
+        """Return a page whose `next_token` is still the unsigned place."""
+        if query.order_by:
             index = await self._ready_index(bucket, query)
             order = _order(index, query.order_by, descending=query.descending)
             found = await walk.by_field(OrderedSearch(self._reads, index, order, query.filter, query.suffix), place)
         else:
             found = await walk.by_key(place)
-        token = None if found.place is None else self._tokens.write(found.place, bound_to)
         facets = None
         if query.facets and not query.token:
-            whole = replace(walk, limit=COUNTED + 1)
-            counted = await (whole.by_key("") if matches is None else whole.by_rank(matches, ""))
-            facets = facets_document(counted.hits, query.facets, complete=counted.place is None and not cut)
-        return Page(found.hits, token, found.incomplete, walk.with_tags, snippets, facets)
+            counted = await replace(walk, limit=COUNTED + 1).by_key("")
+            facets = facets_document(counted.hits, query.facets, complete=counted.place is None)
+        return Page(found.hits, found.place, found.incomplete, walk.with_tags, facets=facets)
+
+    async def _text_page(self, bucket: BucketRecord, query: Query, text: TextQuery, walk: Walk, place: str) -> Page:
+        """Return a page whose `next_token` is still the unsigned place."""
+        index = await self.indexes.of_bucket(bucket.id)
+        names = names_of(self._reads, bucket, index, query, listed=walk.reader.listed, place=place)
+        snippets: dict[str, str] = {}
+        matches: list[Match] = []
+        cut = False
+        if not names.only:
+            index = await self._ready_index(bucket, query)
+            bounds = self._bounds._replace(ranked=COUNTED) if query.facets else self._bounds
+            search = self._words.search(self._reads, index, text, bounds, wanted=query.filter, suffix=query.suffix)
+            matches, cut = await _matches(search, walk.reader)
+        found = await names.walk(walk, matches, place)
+        if matches and index is not None:
+            snippets = await asyncio.to_thread(_snippets, search.text, await self._documents.bodies(index, found.hits))
+        facets = None
+        if query.facets and not query.token:
+            counted = await names.walk(replace(walk, limit=COUNTED + 1), matches, "")
+            complete = counted.place is None and not counted.incomplete and not cut
+            facets = facets_document(counted.hits, query.facets, complete=complete)
+        incomplete = found.incomplete or (cut and found.place is None)
+        notices = names.notices(found)
+        return Page(found.hits, found.place, incomplete, walk.with_tags, snippets, facets, names.only, notices)
 
     async def index(self, bucket: BucketRecord) -> TextIndex:
         """Raises `NoTextIndex`."""

@@ -15,6 +15,7 @@ from dataplane.metadata.indexes.document_search import Match, order_of
 from dataplane.metadata.indexes.ordered_search import OrderedSearch
 from dataplane.metadata.listings.key_ranges import Ranges, common
 from dataplane.metadata.listings.keyspace import after
+from dataplane.metadata.listings.name_search import NameSearch
 from dataplane.metadata.listings.object_search import COMPARED_AT_ONCE, RowSearch
 
 MOST_AT_ONCE: Final = 2_000
@@ -53,8 +54,8 @@ class Walk:
     with_tags: bool
     max_compared: int
 
-    async def by_key(self, start: str) -> Found:
-        """`start`: what the keys of the page begin with."""
+    async def by_key(self, start: str, names: NameSearch | None = None) -> Found:
+        """Return the page that begins at the key `start`. With `names`, only the objects that it finds."""
         hits: list[ObjectVersion] = []
         compared, at_once = 0, self.limit
         for keys in self.reader.listed:
@@ -63,7 +64,7 @@ class Walk:
                     return Found(hits, start, True)
                 # Where the page ends must not tell which objects fit that the caller may not read.
                 most = min(COMPARED_AT_ONCE, self.max_compared - compared)
-                stretch = await self.rows.stretch(rest, limit=at_once, most=most)
+                stretch = await (names or self.rows).stretch(rest, limit=at_once, most=most)
                 compared += stretch.compared
                 hits += await self._readable(stretch.found)
                 if len(hits) >= self.limit:

@@ -7266,6 +7266,20 @@ components:
         * `active` - Active
         * `draining` - Draining
         * `removed` - Removed
+    Notice:
+      type: object
+      properties:
+        code:
+          type: string
+          description: A stable name, such as `no-index`.
+        message:
+          type: string
+      required:
+      - code
+      - message
+      example:
+        code: ''
+        message: ''
     PaginatedAppList:
       type: object
       required:
@@ -8624,6 +8638,14 @@ components:
           allOf:
           - $ref: '#/components/schemas/Facets'
           description: Of all pages, on the first one.
+        names_only:
+          type: boolean
+          description: The text was searched in names, not in contents.
+        notices:
+          type: array
+          items:
+            $ref: '#/components/schemas/Notice'
+          description: What the search did not cover, and what to do.
       required:
       - hits
       - incomplete
@@ -8645,6 +8667,10 @@ components:
           values: {}
           counted: 0
           complete: false
+        names_only: false
+        notices:
+        - code: ''
+          message: ''
     SearchRequest:
       type: object
       description: 'Mix into the serializer of a request, before its base. What replies
@@ -8664,7 +8690,14 @@ components:
           default: ''
         text:
           type: string
-          description: Words that documents must have. The bucket needs a text index.
+          description: Words in names and, with a text index, in contents.
+        names_only:
+          type: boolean
+          description: Search names, even if there is a text index.
+        names_while_building:
+          type: boolean
+          description: Search names instead of failing while the text index is built
+            for the first time.
         any_word:
           type: boolean
           description: 'One of the words is enough: for questions in whole sentences.'

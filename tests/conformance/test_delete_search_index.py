@@ -15,5 +15,5 @@ def test_delete(s3_node: S3Node, s3: Any, bucket: str) -> None:
     assert keys(app, bucket, "word") == {"1.txt"}
     assert app.raw("DELETE", f"/{bucket}", "searchIndex").status == 204
     assert app.raw("GET", f"/{bucket}", "searchIndex").status == 404
-    assert app.raw("POST", f"/{bucket}", "search", body=b'{"text": "word"}').status == 404
+    assert keys(app, bucket, "word") == set()
     assert s3.get_object(Bucket=bucket, Key="1.txt")["Body"].read() == b"word"

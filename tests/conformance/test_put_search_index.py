@@ -10,7 +10,6 @@ from tests.support.text_search import keys, make_index
 
 def test_another_definition_takes_the_place_of_the_first(s3_node: S3Node, s3: Any, bucket: str) -> None:
     app = s3_node.main
-    assert app.raw("POST", f"/{bucket}", "search", body=b'{"text": "x"}').code == "NoSuchConfiguration"
     for key in ("a/1.txt", "b/1.txt", "b/1.md"):
         s3.put_object(Bucket=bucket, Key=key, Body=b"word")
     make_index(app, bucket, prefix="b/", suffix=".txt")

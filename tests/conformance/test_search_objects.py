@@ -93,7 +93,7 @@ def test_what_is_wrong_is_said(s3_node: S3Node, bucket: str) -> None:
     for body, text in (
         (b'{"filter": {"size": {"$gt": "big"}}}', "the size is a number of bytes"),
         (b'{"filter": {"size": {"$above": 1}}}', "$eq, $ne"),
-        (b'{"filter": {"modified": {"$gt": "2026"}}}', "as 2026-01-31"),
+        (b'{"filter": {"modified": {"$gt": "2026-02-30"}}}', "a date or time"),
         (b'{"prefix": "a"}', "a search has text, any_word, semantic, filter"),
         (b'{"limit": 0}', "from 1 to 1000"),
         (b'{"token": "x"}', "not of this search"),

@@ -179,3 +179,15 @@ def test_a_search_finds_what_fits_and_may_be_read(
         for found in stored.objects
         if found.key.startswith(prefix) and found.key.endswith(suffix) and fits(found, wanted) and not hidden(found.key)
     ]
+
+
+@pytest.mark.parametrize("max_compared", [1, 7, 1000])
+@pytest.mark.parametrize("limit", [1, 4, 1000])
+def test_pages_of_a_search_in_names_join_to_the_whole(stored: Stored, limit: int, max_compared: int) -> None:
+    query = parse_query({"text": "blue OR e -1", "filter": {"size": {"$lt": 8}}, "limit": limit})
+    pages = stored.search(query, hidden=lambda key: key.endswith("3"), max_compared=max_compared)
+    assert [key for page in pages for key in page] == [
+        found.key
+        for found in stored.objects
+        if found.key.startswith(("blue/", "Blue/", "é/")) and found.size not in (1, 3, 8, 9)
+    ]

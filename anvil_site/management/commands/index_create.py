@@ -7,6 +7,7 @@ from typing import Any
 
 from anvil_site.management.s3_requests import ask, bucket_and_prefix, caller_of_environment
 from control.management.command import AnvilCommand
+from dataplane.indexes.languages import DEFAULT_LANGUAGE, LANGUAGES
 
 
 class Command(AnvilCommand):
@@ -28,11 +29,21 @@ class Command(AnvilCommand):
             help="a tag, metadata, size or modified by which results can be ordered; text (default), number, date or "
             "boolean; up to 16",
         )
+        parser.add_argument(
+            "--language",
+            type=str.lower,
+            choices=LANGUAGES,
+            metavar="LANGUAGE",
+            help=f"how words are stemmed, so that `run` finds `running`: {', '.join(LANGUAGES)} "
+            f"(default: {DEFAULT_LANGUAGE})",
+        )
         parser.add_argument("--fields-only", action="store_true", help="no words: quicker and smaller")
 
     def handle(self, *_: Any, **given: Any) -> None:
         bucket, prefix = bucket_and_prefix(given["target"])
         definition = {"prefix": prefix, "suffix": given["suffix"], "fields": dict(map(_field, given["fields"]))}
+        if given["language"]:
+            definition["language"] = given["language"]
         if given["fields_only"]:
             definition["fields_only"] = True
         ask(caller_of_environment(), "PUT", bucket, {"searchIndex": ""}, definition)

@@ -3,18 +3,27 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 from argparse import ArgumentParser, ArgumentTypeError
-from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Callable, Mapping
+from typing import Any, Final, TypeAlias
 
 from django.core.management.base import CommandError
 
-from anvil_site.management.s3_requests import Caller, ask, bucket_and_prefix, caller_of_environment
+from anvil_site.management.s3_requests import ask, bucket_and_prefix, caller_of_environment
 from control.management.command import AnvilCommand
 from control.management.output import printable
 
+Page: TypeAlias = Mapping[str, Any]
+
 _PAGE: Final = 1_000
+_MORE: Final = "These are the first {count} hits, and there {are} more. Raise --limit, or use --all."
+_INCOMPLETE: Final = (
+    "The result is incomplete, because the search reached a limit. "
+    "Add words or --where conditions, or search below a prefix."
+)
+_NOT_ALL_COUNTED: Final = "Not all hits were counted. Add words or --where conditions, or count below a prefix."
 _OPERATORS: Final[Mapping[str, str]] = {
     "=": "$eq", "!=": "$ne", ">=": "$gte", "<=": "$lte", ">": "$gt", "<": "$lt", "^=": "$startsWith",
 }  # fmt: skip
@@ -35,8 +44,9 @@ class Command(AnvilCommand):
             metavar="WORDS",
             nargs="?",
             default="",
-            help='only documents with these words, best first; also "a phrase", -without, begin*. Needs a text index',
+            help='words in names and, with a text index, in contents; also this OR that, "a phrase", -without, begin*',
         )
+        parser.add_argument("--names-only", action="store_true", help="search names, even if there is a text index")
         parser.add_argument(
             "--any-word", action="store_true", help="one of the words is enough, as for a question in a whole sentence"
         )
@@ -73,6 +83,7 @@ class Command(AnvilCommand):
             "--after", metavar="CHANGE", help="wait until the index has this write: the x-anvil-change of its reply"
         )
         parser.add_argument("--limit", type=int, default=100, help="print so many at the most (default: 100)")
+        parser.add_argument("--all", action="store_true", help="print all hits, whatever --limit says")
         parser.add_argument("--json", action="store_true", help="a line of JSON for each object")
 
     def handle(self, *_: Any, **given: Any) -> None:
@@ -90,25 +101,46 @@ class Command(AnvilCommand):
             "after": given["after"],
         }
         caller = caller_of_environment()
+        if given["text"]:
+            query["names_only" if given["names_only"] else "names_while_building"] = True
+
+        def fetch(**members: Any) -> Page:
+            page: Page = ask(caller, "POST", bucket, {"prefix": prefix, "search": ""}, {**query, **members})
+            return page
+
         if given["count"]:
-            asked = {**query, "facets": given["count"], "limit": 1}
-            page = ask(caller, "POST", bucket, {"prefix": prefix, "search": ""}, asked)
-            return self.stdout.write(json.dumps(page["facets"], indent=2, ensure_ascii=False))
-        show = _as_json if given["json"] else _as_text
-        for hit in _hits(caller, bucket, prefix, query, given["limit"]):
-            self.stdout.write(show(hit))
-        return None
+            page = fetch(facets=given["count"], limit=1)
+            self.stdout.write(json.dumps(page["facets"], indent=2, ensure_ascii=False))
+            self._report(page, "" if page["facets"]["complete"] else _NOT_ALL_COUNTED)
+        else:
+            self._print_hits(
+                fetch, math.inf if given["all"] else given["limit"], _as_json if given["json"] else _as_text
+            )
 
+    def _print_hits(self, fetch: Callable[..., Page], limit: float, show: Callable[[Mapping[str, Any]], str]) -> None:
+        """Print page by page; a page can be empty although more follow. One extra hit proves that there are more."""
+        printed, token = 0, ""
+        while True:
+            page = fetch(limit=int(min(max(limit - printed, 0) + 1, _PAGE)), token=token)
+            for hit in page["hits"]:
+                if printed >= limit:
+                    return self._report(page, _MORE.format(count=printed, are="are"))
+                self.stdout.write(show(hit))
+                printed += 1
+            token = page["next_token"]
+            if token is None:
+                return self._report(page, _INCOMPLETE if page.get("incomplete") else "")
+            if printed >= limit and page.get("incomplete"):
+                return self._report(page, _MORE.format(count=printed, are="may be"))
 
-def _hits(caller: Caller, bucket: str, prefix: str, query: Mapping[str, Any], limit: int) -> Iterator[dict[str, Any]]:
-    """Page by page: a page may have no hits, and more may follow. Raises `CommandError`."""
-    token: str | None = ""
-    while token is not None and limit > 0:
-        asked = {**query, "limit": min(limit, _PAGE), "token": token}
-        page = ask(caller, "POST", bucket, {"prefix": prefix, "search": ""}, asked)
-        yield from page["hits"]
-        limit -= len(page["hits"])
-        token = page["next_token"]
+    def _report(self, page: Page, remark: str) -> None:
+        """Write what the search left out to standard error. Raises `CommandError` if the index is not built yet."""
+        notices = {notice["code"]: notice["message"] for notice in page.get("notices", ())}
+        building = notices.pop("building", None)
+        for line in filter(None, (*notices.values(), remark)):
+            self.stderr.write(line, style_func=str)
+        if building:
+            raise CommandError(building)
 
 
 def _near(index: str | None, vector: object) -> dict[str, Any] | None:
@@ -123,7 +155,8 @@ def _condition(text: str) -> dict[str, Any]:
     if found is None:
         raise ArgumentTypeError(f"{text!r} is no condition, as team=blue or size>=1024")
     value: str | float = found["value"]
-    if found["operator"] in ("<", "<=", ">", ">=") and _NUMBER.fullmatch(found["value"]):
+    is_range = found["operator"] in ("<", "<=", ">", ">=")
+    if is_range and found["name"] != "modified" and _NUMBER.fullmatch(found["value"]):
         value = float(found["value"])
     return {found["name"]: {_OPERATORS[found["operator"]]: value}}
 

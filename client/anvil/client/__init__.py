@@ -35,6 +35,7 @@ from anvil.client.errors import (
     WatchExpired,
 )
 from anvil.client.personaldb import PersonalDB, Synced
+from anvil.client.search_hits import AsyncHits, Hits
 from anvil.client.searching import AsyncIndexes, Indexes
 from anvil.client.values import (
     AccessToken,
@@ -58,6 +59,7 @@ __all__ = [
     "AnvilError",
     "AsyncBucket",
     "AsyncClient",
+    "AsyncHits",
     "AsyncIndexes",
     "AsyncObjectReader",
     "AsyncWatch",
@@ -70,6 +72,7 @@ __all__ = [
     "Fetched",
     "Folder",
     "Hit",
+    "Hits",
     "IndexInfo",
     "Indexes",
     "InvalidArgument",

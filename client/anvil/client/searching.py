@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from typing import Any
 
+from anvil.client import protocol as pb
 from anvil.client.operations import searches
 from anvil.client.operations.session import Session, completed, iterated
-from anvil.client.values import Hit, IndexInfo
+from anvil.client.search_hits import AsyncHits, Hits
+from anvil.client.values import IndexInfo
 
 
 class Searching:
@@ -26,14 +28,16 @@ class Searching:
         near: tuple[str, Sequence[float]] | None = None,
         any_word: bool = False,
         semantic: bool = False,
+        names_only: bool = False,
         fresh: bool = False,
         after: str = "",
         limit: int | None = None,
-    ) -> Iterator[Hit]:
+    ) -> Hits:
         """Objects that fit and that the app may read: with `text` the best first, otherwise in the order of their keys.
 
-        `text`: words that must all occur; also `"a phrase"`, `-without` and `begin*`. The bucket needs a text index:
-        raises `PreconditionFailed` without one, and `Unavailable` where it is not built in time.
+        `text`: words that must all occur; also `this OR that`, `"a phrase"`, `-without` and `begin*`. Without a text
+        index only names are searched, and the result says so. Raises `Unavailable` if a new index is not built in time.
+        `names_only`: search names, even if there is a text index.
         `where`: as in `{"team": "blue", "size": {"$gt": 1024}, "modified": {"$gte": date(2026, 1, 31)}}`.
         `order_by`: without `text`, a field of the bucket's index. Objects without a value are left out.
         `near`: `("VECTOR-BUCKET/INDEX", vector)` also finds objects whose vectors in an index of S3 Vectors are near.
@@ -45,10 +49,10 @@ class Searching:
         """
         request = searches.search_request(bucket, text, where, prefix, suffix)
         request.order_by, request.descending, request.fresh, request.after = order_by, descending, fresh, after
-        request.any_word, request.semantic = any_word, semantic
+        request.any_word, request.semantic, request.names_only = any_word, semantic, names_only
         if near is not None:
             request.near.index, request.near.vector[:] = near
-        return iterated(searches.search(self._session, request, limit))
+        return Hits(self._session, request, limit)
 
     def count(
         self,
@@ -88,14 +92,19 @@ class Indexes:
         suffix: str = "",
         fields: Mapping[str, str] | None = None,
         fields_only: bool = False,
+        language: str = "",
     ) -> IndexInfo:
         """Begins to build it, or to build it again, and returns at once.
 
         `prefix`, `suffix`: only such keys.
         `fields`: to order results by, as in `{"created": "date"}`; also `text`, `number` and `boolean`.
         `fields_only`: no words, which is quicker and smaller.
+        `language`: by which words are stemmed, such as `german`, or `none`. The default is `english`.
         """
-        return completed(searches.create_index(self._session, bucket, prefix, suffix, fields, fields_only=fields_only))
+        request = pb.CreateIndexRequest(
+            bucket=bucket, prefix=prefix, suffix=suffix, fields=fields, fields_only=fields_only, language=language
+        )
+        return completed(searches.create_index(self._session, request))
 
     def get(self, bucket: str) -> IndexInfo:
         """Raises `NotFound`."""
@@ -126,14 +135,16 @@ class AsyncSearching:
         near: tuple[str, Sequence[float]] | None = None,
         any_word: bool = False,
         semantic: bool = False,
+        names_only: bool = False,
         fresh: bool = False,
         after: str = "",
         limit: int | None = None,
-    ) -> AsyncIterator[Hit]:
+    ) -> AsyncHits:
         """Objects that fit and that the app may read: with `text` the best first, otherwise in the order of their keys.
 
-        `text`: words that must all occur; also `"a phrase"`, `-without` and `begin*`. The bucket needs a text index:
-        raises `PreconditionFailed` without one, and `Unavailable` where it is not built in time.
+        `text`: words that must all occur; also `this OR that`, `"a phrase"`, `-without` and `begin*`. Without a text
+        index only names are searched, and the result says so. Raises `Unavailable` if a new index is not built in time.
+        `names_only`: search names, even if there is a text index.
         `where`: as in `{"team": "blue", "size": {"$gt": 1024}, "modified": {"$gte": date(2026, 1, 31)}}`.
         `order_by`: without `text`, a field of the bucket's index. Objects without a value are left out.
         `near`: `("VECTOR-BUCKET/INDEX", vector)` also finds objects whose vectors in an index of S3 Vectors are near.
@@ -145,10 +156,10 @@ class AsyncSearching:
         """
         request = searches.search_request(bucket, text, where, prefix, suffix)
         request.order_by, request.descending, request.fresh, request.after = order_by, descending, fresh, after
-        request.any_word, request.semantic = any_word, semantic
+        request.any_word, request.semantic, request.names_only = any_word, semantic, names_only
         if near is not None:
             request.near.index, request.near.vector[:] = near
-        return searches.search(self._session, request, limit)
+        return AsyncHits(self._session, request, limit)
 
     async def count(
         self,
@@ -188,14 +199,19 @@ class AsyncIndexes:
         suffix: str = "",
         fields: Mapping[str, str] | None = None,
         fields_only: bool = False,
+        language: str = "",
     ) -> IndexInfo:
         """Begins to build it, or to build it again, and returns at once.
 
         `prefix`, `suffix`: only such keys.
         `fields`: to order results by, as in `{"created": "date"}`; also `text`, `number` and `boolean`.
         `fields_only`: no words, which is quicker and smaller.
+        `language`: by which words are stemmed, such as `german`, or `none`. The default is `english`.
         """
-        return await searches.create_index(self._session, bucket, prefix, suffix, fields, fields_only=fields_only)
+        request = pb.CreateIndexRequest(
+            bucket=bucket, prefix=prefix, suffix=suffix, fields=fields, fields_only=fields_only, language=language
+        )
+        return await searches.create_index(self._session, request)
 
     async def get(self, bucket: str) -> IndexInfo:
         """Raises `NotFound`."""

@@ -155,6 +155,8 @@ class IndexInfo:
     """Keys of some documents without words, and why. Listings leave it out."""
     fields_only: bool = False
     """Whether it has no words."""
+    language: str = ""
+    """By which words are stemmed."""
 
 
 @dataclass(frozen=True, slots=True)

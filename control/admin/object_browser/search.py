@@ -19,6 +19,7 @@ from control.objects.client import FOLDER_END, StoreRefusal
 from control.objects.searches import Found, Hit, index_of, make_index, search
 from control.objects.typed_search import TypedSearch, read_typed
 from dataplane.errors import InvalidArgument
+from dataplane.indexes.languages import DEFAULT_LANGUAGE, LANGUAGES
 
 HITS: Final = 25
 """On a page."""
@@ -26,6 +27,8 @@ ANY: Final = "any"
 """Parameter of pages: one of the words is enough."""
 LABELS: Final = 6
 """Tags and metadata that are shown of a hit."""
+OWN_NOTICES: Final = frozenset(("no-index", "fields-only", "building", "outside-index"))
+"""The page explains these notices in its own words, because their messages refer to commands."""
 
 
 class HitRow(NamedTuple):
@@ -58,10 +61,14 @@ class SearchView(BucketView):
             "mistake": mistake,
             "has_words": bool(wanted.text),
             "found": found,
+            "is_ranked": bool(wanted.text and found and not found.names_only),
+            "notices": [text for code, text in found.notices.items() if code not in OWN_NOTICES] if found else [],
             "rows": [self._row(hit, prefix) for hit in found.hits] if found else [],
             "index": index,
             "index_refusal": index_refusal,
             "built": built,
+            "languages": LANGUAGES,
+            "default_language": DEFAULT_LANGUAGE,
             "failed": [(key, self.address(OBJECT, key=key), why) for key, why in index.failed.items()] if index else [],
             "state_url": self.address(SEARCH, state="1"),
             "names_url": self.address(FOLDER, prefix=prefix, find=typed),
@@ -81,7 +88,8 @@ class SearchView(BucketView):
             if not typed.strip():
                 return wanted, None, ""
             found = search(self.objects, wanted, prefix=prefix, token=token, limit=HITS, any_word=any_word)
-            if found and not (found.hits or found.next_token or found.any_word) and len(wanted.text.split()) > 1:
+            is_empty = found and not (found.hits or found.next_token or found.any_word or found.names_only)
+            if is_empty and len(wanted.text.split()) > 1:
                 found = search(self.objects, wanted, prefix=prefix, token="", limit=HITS, any_word=True)
             return wanted, found, ""
         except InvalidArgument as error:
@@ -101,7 +109,7 @@ class SearchView(BucketView):
         if not may_write(request):
             raise PermissionDenied
         try:
-            make_index(self.objects)
+            make_index(self.objects, request.POST.get("language", DEFAULT_LANGUAGE))
         except StoreRefusal as refusal:
             messages.error(request, str(refusal))
         else:

@@ -22,7 +22,11 @@ class SearchSerializer(StrictFields, serializers.Serializer[Any]):
     identity = serializers.CharField(required=False, help_text=IDENTITY_HELP)
     prefix = serializers.CharField(required=False, default="", trim_whitespace=False, allow_blank=True)
     text = serializers.CharField(
-        required=False, allow_blank=True, help_text="Words that documents must have. The bucket needs a text index."
+        required=False, allow_blank=True, help_text="Words in names and, with a text index, in contents."
+    )
+    names_only = serializers.BooleanField(required=False, help_text="Search names, even if there is a text index.")
+    names_while_building = serializers.BooleanField(
+        required=False, help_text="Search names instead of failing while the text index is built for the first time."
     )
     any_word = serializers.BooleanField(
         required=False, help_text="One of the words is enough: for questions in whole sentences."
@@ -75,11 +79,18 @@ class FacetsSerializer(serializers.Serializer[Any]):
     complete = serializers.BooleanField(help_text="Whether these are all hits.")
 
 
+class NoticeSerializer(serializers.Serializer[Any]):
+    code = serializers.CharField(help_text="A stable name, such as `no-index`.")
+    message = serializers.CharField()
+
+
 class SearchAnswerSerializer(serializers.Serializer[Any]):
     hits = HitSerializer(many=True)
     next_token = serializers.CharField(allow_null=True, help_text="Null: there are no more.")
     incomplete = serializers.BooleanField(help_text="The page is not full, and there may be more hits.")
     facets = FacetsSerializer(required=False, help_text="Of all pages, on the first one.")
+    names_only = serializers.BooleanField(required=False, help_text="The text was searched in names, not in contents.")
+    notices = NoticeSerializer(many=True, required=False, help_text="What the search did not cover, and what to do.")
 
 
 class SearchView(APIView):

@@ -5,14 +5,15 @@ Every value and every name of a tag is a parameter. Must not know: which rows ar
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Mapping, Sequence
-from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
 from dataplane.indexes.filters import AllOf, Condition, Filter, Operator, Scalar
 from dataplane.indexes.object_fields import DEFAULT_CONTENT_TYPE, METADATA, TAG
+from dataplane.indexes.periods import Period, parse_period
 from dataplane.metadata.versions.rows import STANDARD
 
 _TEXTS: Final[Mapping[str, str]] = {
@@ -24,6 +25,8 @@ _TEXTS: Final[Mapping[str, str]] = {
 _OPEN_METADATA: Final = "CASE WHEN seal IS NULL OR seal->>'kind' <> 'customer' THEN user_metadata END"
 """Nobody is told the metadata of an object without the customer's key, which no search has."""
 _NUMBER: Final = r"^[+-]?[0-9]{1,30}([.][0-9]{1,30})?$"
+_DAY: Final = re.compile("[0-9]{4}-[0-9]{2}-[0-9]{2}")
+_TIMESTAMP: Final = "^[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9]{2}:?[0-9]{2}"
 _COMPARISONS: Final[Mapping[Operator, str]] = {
     Operator.EQ: "=",
     Operator.NE: "IS DISTINCT FROM",
@@ -53,7 +56,7 @@ class FilterSql:
             case "size":
                 return self._ordered(condition, "size", "numeric", _size)
             case "modified":
-                return self._ordered(condition, "created", "timestamptz", _moment)
+                return self._ordered(condition, "created", "timestamptz", _period)
             case name:
                 return self._text(condition, self._text_of(name))
 
@@ -68,16 +71,22 @@ class FilterSql:
             return found
         return f"coalesce(tags->>{self._add(name)}::text, {found})"
 
-    def _ordered(self, condition: Condition, column: str, kind: str, read: Callable[[Condition, Scalar], Any]) -> str:
+    def _ordered(
+        self, condition: Condition, column: str, kind: str, read: Callable[[Condition, Scalar], tuple[Any, Any]]
+    ) -> str:
+        """`read` returns the least and the greatest value that an operand stands for, such as the ends of a day."""
         operator = condition.operator
         if operator is Operator.EXISTS:
             return str(condition.values[0]).lower()
         if operator is Operator.STARTS_WITH:
             raise _refused(condition, f"{condition.field} is no text; compare it with $gte and $lt")
-        values = [read(condition, value) for value in condition.values]
-        if operator in (Operator.IN, Operator.NIN):
-            return _negated(operator, " OR ".join(f"{column} = {self._add(value)}::{kind}" for value in values))
-        return f"{column} {_COMPARISONS[operator]} {self._add(values[0])}::{kind}"
+        spans = [read(condition, value) for value in condition.values]
+        if operator in (Operator.GTE, Operator.LT, Operator.GT, Operator.LTE):
+            first, last = spans[0]
+            bound = first if operator in (Operator.GTE, Operator.LT) else last
+            return f"{column} {_COMPARISONS[operator]} {self._add(bound)}::{kind}"
+        within = (f"{column} BETWEEN {self._add(first)}::{kind} AND {self._add(last)}::{kind}" for first, last in spans)
+        return _negated(operator, " OR ".join(within))
 
     def _text(self, condition: Condition, column: str) -> str:
         operator, values = condition.operator, condition.values
@@ -85,9 +94,12 @@ class FilterSql:
             return f"{column} IS {'NOT ' if values[0] else ''}NULL"
         if operator is Operator.STARTS_WITH:
             return f"starts_with({column}, {self._add(values[0])}::text)"
+        # A day stands for the whole day in tags and metadata, too.
+        days = [] if condition.field in _TEXTS else [value for value in values if _is_day(value)]
         if operator in (Operator.IN, Operator.NIN):
-            return _negated(operator, self._among(column, values))
-        return self._compared(column, _COMPARISONS[operator], values[0])
+            on_days = f" OR {self._among(_day_of(column), days)}" if days else ""
+            return _negated(operator, self._among(column, values) + on_days)
+        return self._compared(_day_of(column) if days else column, _COMPARISONS[operator], values[0])
 
     def _among(self, column: str, values: Sequence[Scalar]) -> str:
         texts = [_written(value) for value in values if isinstance(value, str | bool)]
@@ -108,27 +120,36 @@ class FilterSql:
 
 
 def _negated(operator: Operator, condition: str) -> str:
-    return f"NOT coalesce({condition}, false)" if operator is Operator.NIN else f"({condition})"
+    return f"NOT coalesce({condition}, false)" if operator in (Operator.NIN, Operator.NE) else f"({condition})"
 
 
 def _written(value: str | bool) -> str:
     return value if isinstance(value, str) else str(value).lower()
 
 
-def _size(condition: Condition, value: Scalar) -> Decimal:
-    if isinstance(value, str) and value.isascii() and value.isdigit() and len(value) <= 20:
-        return Decimal(value)
-    if isinstance(value, str | bool):
+def _size(condition: Condition, value: Scalar) -> tuple[Decimal, Decimal]:
+    is_digits = isinstance(value, str) and value.isascii() and value.isdigit() and len(value) <= 20
+    if isinstance(value, str | bool) and not is_digits:
         raise _refused(condition, "the size is a number of bytes")
-    return Decimal(repr(value))
+    size = Decimal(str(value))
+    return size, size
 
 
-def _moment(condition: Condition, value: Scalar) -> datetime:
+def _period(condition: Condition, value: Scalar) -> Period:
     try:
-        moment = datetime.fromisoformat(value if isinstance(value, str) else "")
-        return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
+        return parse_period(value if isinstance(value, str) else "")
     except (OverflowError, ValueError):
-        raise _refused(condition, "it must be a date or time, as 2026-01-31 or 2026-01-31T12:00:00Z") from None
+        reason = "it must be a date or time, as 2026, 2026-01, 2026-01-31 or 2026-01-31T12:00:00Z"
+        raise _refused(condition, reason) from None
+
+
+def _is_day(value: Scalar) -> bool:
+    return isinstance(value, str) and _DAY.fullmatch(value) is not None
+
+
+def _day_of(column: str) -> str:
+    """Return SQL for the date of a value that is a timestamp, as it is written there, and for any other value as is."""
+    return f"CASE WHEN {column} ~ '{_TIMESTAMP}' THEN left({column}, 10) ELSE {column} END"
 
 
 def _refused(condition: Condition, reason: str) -> InvalidArgument:

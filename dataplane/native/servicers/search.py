@@ -9,6 +9,7 @@ from google.protobuf.json_format import MessageToDict
 from dataplane.contracts import BucketRecord
 from dataplane.errors import AccessDenied, InvalidArgument, NoSuchResource, NoTextIndex
 from dataplane.indexes.definition import IndexDefinition, parse_definition
+from dataplane.indexes.languages import DEFAULT_LANGUAGE
 from dataplane.indexes.object_fields import described
 from dataplane.metadata.indexes.index_rows import TextIndex
 from dataplane.native.authorizer import Authorizer, Caller, Wanted
@@ -32,6 +33,8 @@ class SearchServicer(search_pb2_grpc.SearchServiceServicer):
                 "text": request.text,
                 "any_word": request.any_word,
                 "semantic": request.semantic,
+                "names_only": request.names_only,
+                "names_while_building": request.names_while_building,
                 "suffix": request.suffix,
                 "filter": MessageToDict(request.filter) if request.HasField("filter") else None,
                 "order_by": request.order_by,
@@ -50,6 +53,9 @@ class SearchServicer(search_pb2_grpc.SearchServiceServicer):
         async with self._authorizer.admit(wanted) as admitted:
             page = await admitted.search(query)
         response = messages.SearchResponse(next_page_token=page.next_token or "", incomplete=page.incomplete)
+        response.names_only = page.names_only
+        for notice in page.notices:
+            response.notices.add(code=notice.code, message=notice.message)
         for version in page.hits:
             shown = described(version, with_tags=page.with_tags)
             hit = response.hits.add(snippet=page.snippets.get(version.key, ""), tags=shown.get("tags"))
@@ -70,6 +76,7 @@ class SearchServicer(search_pb2_grpc.SearchServiceServicer):
                 "suffix": request.suffix,
                 "fields": dict(request.fields),
                 "fields_only": request.fields_only,
+                "language": request.language or DEFAULT_LANGUAGE,
             }
         )
         caller = await self._callers.caller(context)
@@ -132,6 +139,7 @@ def _message(bucket: BucketRecord, index: TextIndex) -> messages.Index:
         building=bool(index.building),
         fields=definition.fields,
         fields_only=definition.fields_only,
+        language=definition.language,
     )
     message.created_at.FromDatetime(index.created)
     return message

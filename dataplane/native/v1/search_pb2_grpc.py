@@ -67,8 +67,8 @@ class SearchServiceServicer:
     """
 
     def Search(self, request, context):
-        """A page of objects: with `text` the best first, otherwise in the order of their keys. Words need a text index: without
-        one the call fails with FAILED_PRECONDITION, `NoTextIndex`, and until it is built with UNAVAILABLE, `IndexNotReady`.
+        """A page of objects: with `text` the best first, otherwise in the order of their keys. Without a text index, `text` is
+        searched in names only. While the index is built for the first time, the call fails with UNAVAILABLE, `IndexNotReady`.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -9,7 +9,7 @@ import pytest
 
 from dataplane.access.policy.scope import KeyScope
 from dataplane.contracts import BucketRecord, DeleteItem, ObjectAttributes, ObjectVersion
-from dataplane.errors import IndexNotReady, NoTextIndex, ObjectDamaged
+from dataplane.errors import IndexNotReady, ObjectDamaged
 from dataplane.indexes.definition import FieldKind, IndexDefinition
 from dataplane.indexes.filters import EVERYTHING
 from dataplane.jobs import index_documents
@@ -206,14 +206,19 @@ async def test_an_index_of_fields_reads_no_object(store: MetadataStore, regional
     await build(store, regional_url, objects)
     assert [hit.key for hit in (await page(store, bucket, order_by="modified")).hits] == ["one.txt", "later.txt"]
     assert objects.asked == []
-    with pytest.raises(NoTextIndex, match="without --fields-only"):
-        await found(store, bucket, "txt")
+    named = await page(store, bucket, text="later")
+    assert ([hit.key for hit in named.hits], named.names_only) == (["later.txt"], True)
+    assert "without --fields-only" in named.notices[0].message
 
     await indexes.put(bucket, IndexDefinition(fields=fields))
     with pytest.raises(IndexNotReady):  # the former generation would say that nothing has the word
         await found(store, bucket, "txt")
+    first = await page(store, bucket, text="txt", names_while_building=True, limit=1)
+    assert ([hit.key for hit in first.hits], first.notices[0].code) == (["later.txt"], "building")
     await build(store, regional_url, objects)
     assert sorted(await found(store, bucket, "txt")) == ["later.txt", "one.txt"]
+    second = await page(store, bucket, text="txt", token=first.next_token)
+    assert [hit.key for hit in second.hits] == ["one.txt"], "a search that began in names continues there"
 
 
 @pytest.mark.parametrize("key", ["one.txt", "photo.raw"])

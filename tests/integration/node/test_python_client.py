@@ -151,8 +151,9 @@ def test_documents_are_found(client: Client, node: Node, monkeypatch: pytest.Mon
     where = {"modified": {"$gte": date(2026, 1, 1)}, "x-amz-meta-pages": {"$in": ("1", "4")}}
     [first, second] = client.search("docs", where=where, suffix=".txt")
     assert (first.object.metadata, second.object.size, second.tags) == ({"pages": "1"}, 14, {})
-    with pytest.raises(PreconditionFailed, match="NoTextIndex"):
-        next(client.search("docs", "late"))
+    named = client.search("docs", "closed OR late")
+    assert [hit.key for hit in named] == ["closed/6.txt"]
+    assert (named.names_only, [*named.notices], named.more, named.incomplete) == (True, ["no-index"], False, False)
     assert client.count("docs", ["team"], where={"size": {"$gt": 1}}) == {"team": {"blue": 5}}
     assert client.indexes.create("docs", suffix=".txt", fields={"pages": "number"}).building
     wait_until(lambda: client.indexes.get("docs").ready, "the text index")
@@ -171,6 +172,7 @@ def test_documents_are_found(client: Client, node: Node, monkeypatch: pytest.Mon
         with pytest.raises(PermissionDenied):
             reader.indexes.delete("docs")
     assert client.indexes.create("docs", fields={"pages": "number"}, fields_only=True).fields_only
+    assert client.indexes.create("docs", language="German").language == "german"
     client.indexes.delete("docs")
     with pytest.raises(NotFound):
         client.indexes.get("docs")

@@ -77,6 +77,7 @@ def index_info(message: pb.Index) -> IndexInfo:
         fields=dict(message.fields),
         failed={each.key: each.reason for each in message.failed},
         fields_only=message.fields_only,
+        language=message.language,
     )
 
 

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping
+import logging
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
 from datetime import UTC, date, datetime
 from typing import Any, Final
 
@@ -11,6 +12,8 @@ from anvil.client.connection.methods import CREATE_INDEX, DELETE_INDEX, GET_INDE
 from anvil.client.operations.conversions import hit, index_info
 from anvil.client.operations.session import Session
 from anvil.client.values import Hit, IndexInfo
+
+logger = logging.getLogger("anvil.client")
 
 MOST_HITS: Final = 100
 """On a page: a program that wants the best few should not wait for a thousand."""
@@ -39,12 +42,15 @@ def _plain(value: Any) -> Any:
     return value
 
 
-async def search(session: Session, request: pb.SearchRequest, limit: int | None) -> AsyncIterator[Hit]:
+async def search(
+    session: Session, request: pb.SearchRequest, limit: int | None, on_page: Callable[[pb.SearchResponse], None]
+) -> AsyncGenerator[Hit, None]:
     """Page by page; one may have no hits, and others follow."""
     left = limit
     while left is None or left > 0:
         request.page_size = MOST_HITS if left is None else min(left, MOST_HITS)
         page = await session.call(SEARCH, request)
+        on_page(page)
         for message in page.hits:
             yield hit(message)
         if not page.next_page_token:
@@ -56,13 +62,12 @@ async def search(session: Session, request: pb.SearchRequest, limit: int | None)
 async def count(session: Session, request: pb.SearchRequest) -> dict[str, dict[str, int]]:
     request.page_size = 1
     page = await session.call(SEARCH, request)
+    for notice in page.notices:
+        logger.warning("%s", notice.message)
     return {facet.field: {each.value: each.count for each in facet.values} for facet in page.facets}
 
 
-async def create_index(
-    session: Session, bucket: str, prefix: str, suffix: str, fields: Mapping[str, str] | None, *, fields_only: bool
-) -> IndexInfo:
-    request = pb.CreateIndexRequest(bucket=bucket, prefix=prefix, suffix=suffix, fields=fields, fields_only=fields_only)
+async def create_index(session: Session, request: pb.CreateIndexRequest) -> IndexInfo:
     return index_info(await session.call(CREATE_INDEX, request))
 
 

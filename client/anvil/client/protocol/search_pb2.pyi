@@ -12,7 +12,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class SearchRequest(_message.Message):
-    __slots__ = ("bucket", "prefix", "suffix", "text", "filter", "fresh", "page_size", "page_token", "order_by", "descending", "facets", "after", "near", "any_word", "semantic")
+    __slots__ = ("bucket", "prefix", "suffix", "text", "filter", "fresh", "page_size", "page_token", "order_by", "descending", "facets", "after", "near", "any_word", "semantic", "names_only", "names_while_building")
     BUCKET_FIELD_NUMBER: _ClassVar[int]
     PREFIX_FIELD_NUMBER: _ClassVar[int]
     SUFFIX_FIELD_NUMBER: _ClassVar[int]
@@ -28,6 +28,8 @@ class SearchRequest(_message.Message):
     NEAR_FIELD_NUMBER: _ClassVar[int]
     ANY_WORD_FIELD_NUMBER: _ClassVar[int]
     SEMANTIC_FIELD_NUMBER: _ClassVar[int]
+    NAMES_ONLY_FIELD_NUMBER: _ClassVar[int]
+    NAMES_WHILE_BUILDING_FIELD_NUMBER: _ClassVar[int]
     bucket: str
     prefix: str
     suffix: str
@@ -43,7 +45,9 @@ class SearchRequest(_message.Message):
     near: Near
     any_word: bool
     semantic: bool
-    def __init__(self, bucket: _Optional[str] = ..., prefix: _Optional[str] = ..., suffix: _Optional[str] = ..., text: _Optional[str] = ..., filter: _Optional[_Union[_struct_pb2.Struct, _Mapping]] = ..., fresh: _Optional[bool] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., order_by: _Optional[str] = ..., descending: _Optional[bool] = ..., facets: _Optional[_Iterable[str]] = ..., after: _Optional[str] = ..., near: _Optional[_Union[Near, _Mapping]] = ..., any_word: _Optional[bool] = ..., semantic: _Optional[bool] = ...) -> None: ...
+    names_only: bool
+    names_while_building: bool
+    def __init__(self, bucket: _Optional[str] = ..., prefix: _Optional[str] = ..., suffix: _Optional[str] = ..., text: _Optional[str] = ..., filter: _Optional[_Union[_struct_pb2.Struct, _Mapping]] = ..., fresh: _Optional[bool] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., order_by: _Optional[str] = ..., descending: _Optional[bool] = ..., facets: _Optional[_Iterable[str]] = ..., after: _Optional[str] = ..., near: _Optional[_Union[Near, _Mapping]] = ..., any_word: _Optional[bool] = ..., semantic: _Optional[bool] = ..., names_only: _Optional[bool] = ..., names_while_building: _Optional[bool] = ...) -> None: ...
 
 class Near(_message.Message):
     __slots__ = ("index", "vector")
@@ -54,16 +58,28 @@ class Near(_message.Message):
     def __init__(self, index: _Optional[str] = ..., vector: _Optional[_Iterable[float]] = ...) -> None: ...
 
 class SearchResponse(_message.Message):
-    __slots__ = ("hits", "next_page_token", "incomplete", "facets")
+    __slots__ = ("hits", "next_page_token", "incomplete", "facets", "names_only", "notices")
     HITS_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     FACETS_FIELD_NUMBER: _ClassVar[int]
+    NAMES_ONLY_FIELD_NUMBER: _ClassVar[int]
+    NOTICES_FIELD_NUMBER: _ClassVar[int]
     hits: _containers.RepeatedCompositeFieldContainer[Hit]
     next_page_token: str
     incomplete: bool
     facets: _containers.RepeatedCompositeFieldContainer[Facet]
-    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., incomplete: _Optional[bool] = ..., facets: _Optional[_Iterable[_Union[Facet, _Mapping]]] = ...) -> None: ...
+    names_only: bool
+    notices: _containers.RepeatedCompositeFieldContainer[Notice]
+    def __init__(self, hits: _Optional[_Iterable[_Union[Hit, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., incomplete: _Optional[bool] = ..., facets: _Optional[_Iterable[_Union[Facet, _Mapping]]] = ..., names_only: _Optional[bool] = ..., notices: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ...) -> None: ...
+
+class Notice(_message.Message):
+    __slots__ = ("code", "message")
+    CODE_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    code: str
+    message: str
+    def __init__(self, code: _Optional[str] = ..., message: _Optional[str] = ...) -> None: ...
 
 class Facet(_message.Message):
     __slots__ = ("field", "values", "complete")
@@ -101,7 +117,7 @@ class Hit(_message.Message):
     def __init__(self, object: _Optional[_Union[_objects_pb2.Object, _Mapping]] = ..., tags: _Optional[_Mapping[str, str]] = ..., snippet: _Optional[str] = ...) -> None: ...
 
 class Index(_message.Message):
-    __slots__ = ("bucket", "prefix", "suffix", "created_at", "ready", "building", "failed", "fields", "fields_only")
+    __slots__ = ("bucket", "prefix", "suffix", "created_at", "ready", "building", "failed", "fields", "fields_only", "language")
     class FieldsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -118,6 +134,7 @@ class Index(_message.Message):
     FAILED_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     FIELDS_ONLY_FIELD_NUMBER: _ClassVar[int]
+    LANGUAGE_FIELD_NUMBER: _ClassVar[int]
     bucket: str
     prefix: str
     suffix: str
@@ -127,7 +144,8 @@ class Index(_message.Message):
     failed: _containers.RepeatedCompositeFieldContainer[FailedDocument]
     fields: _containers.ScalarMap[str, str]
     fields_only: bool
-    def __init__(self, bucket: _Optional[str] = ..., prefix: _Optional[str] = ..., suffix: _Optional[str] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., ready: _Optional[bool] = ..., building: _Optional[bool] = ..., failed: _Optional[_Iterable[_Union[FailedDocument, _Mapping]]] = ..., fields: _Optional[_Mapping[str, str]] = ..., fields_only: _Optional[bool] = ...) -> None: ...
+    language: str
+    def __init__(self, bucket: _Optional[str] = ..., prefix: _Optional[str] = ..., suffix: _Optional[str] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., ready: _Optional[bool] = ..., building: _Optional[bool] = ..., failed: _Optional[_Iterable[_Union[FailedDocument, _Mapping]]] = ..., fields: _Optional[_Mapping[str, str]] = ..., fields_only: _Optional[bool] = ..., language: _Optional[str] = ...) -> None: ...
 
 class FailedDocument(_message.Message):
     __slots__ = ("key", "reason")
@@ -138,7 +156,7 @@ class FailedDocument(_message.Message):
     def __init__(self, key: _Optional[str] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class CreateIndexRequest(_message.Message):
-    __slots__ = ("bucket", "prefix", "suffix", "fields", "fields_only")
+    __slots__ = ("bucket", "prefix", "suffix", "fields", "fields_only", "language")
     class FieldsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -151,12 +169,14 @@ class CreateIndexRequest(_message.Message):
     SUFFIX_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     FIELDS_ONLY_FIELD_NUMBER: _ClassVar[int]
+    LANGUAGE_FIELD_NUMBER: _ClassVar[int]
     bucket: str
     prefix: str
     suffix: str
     fields: _containers.ScalarMap[str, str]
     fields_only: bool
-    def __init__(self, bucket: _Optional[str] = ..., prefix: _Optional[str] = ..., suffix: _Optional[str] = ..., fields: _Optional[_Mapping[str, str]] = ..., fields_only: _Optional[bool] = ...) -> None: ...
+    language: str
+    def __init__(self, bucket: _Optional[str] = ..., prefix: _Optional[str] = ..., suffix: _Optional[str] = ..., fields: _Optional[_Mapping[str, str]] = ..., fields_only: _Optional[bool] = ..., language: _Optional[str] = ...) -> None: ...
 
 class GetIndexRequest(_message.Message):
     __slots__ = ("bucket",)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from control.objects.marks import marked
+from dataplane.indexes.query_tree import parse_tree
 
 
 @pytest.mark.parametrize(
@@ -20,6 +21,6 @@ from control.objects.marks import marked
     ],
 )
 def test_words_are_marked(snippet: str, wanted: list[str], shown: str) -> None:
-    parts = marked(snippet, wanted)
+    parts = marked(snippet, parse_tree(" ".join(wanted)).terms)
     assert "".join(part.text for part in parts) == snippet
     assert "".join(f"[{part.text}]" if part.is_match else part.text for part in parts) == shown

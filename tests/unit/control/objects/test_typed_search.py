@@ -26,10 +26,8 @@ MEGABYTE = 1024**2
         ("pages>=10 x-amz-meta-pages<7.5", "", [{"pages": {"$gte": 10}}, {"x-amz-meta-pages": {"$lt": 7.5}}]),
         ("size>1mb size<=2.5GB", "", [{"size": {"$gt": MEGABYTE}}, {"size": {"$lte": 2560 * MEGABYTE}}]),
         ("size:0 -size>20", "", [{"size": {"$eq": 0}}, {"size": {"$lte": 20}}]),
-        ("modified:2026-12", "", [{"modified": {"$gte": "2026-12-01"}}, {"modified": {"$lt": "2027-01-01"}}]),
-        ("modified>2026-02-28", "", [{"modified": {"$gte": "2026-03-01"}}]),
-        ("modified<=2026", "", [{"modified": {"$lt": "2027-01-01"}}]),
-        ("modified>=2026", "", [{"modified": {"$gte": "2026-01-01"}}]),
+        ("modified:2026-12 modified<=2026", "", [{"modified": {"$eq": "2026-12"}}, {"modified": {"$lte": "2026"}}]),
+        ("cat OR dog “due at:noon”", "cat OR dog \"due at:noon\"", []),
         ("modified<2026-01-31T12:00:00Z", "", [{"modified": {"$lt": "2026-01-31T12:00:00Z"}}]),
         ("see https://example.com at 12:30", "see https://example.com at 12:30", []),
     ],
@@ -50,8 +48,6 @@ def test_an_ending_is_no_word() -> None:
     [
         ("size>big", "big"),
         ("size:1zb", "1zb"),
-        ("modified:2026-02-30", "2026-02-30"),
-        ("modified!=2026", "2026"),
         ("*.pdf *.txt", "*.pdf *.txt"),
     ],
 )

@@ -1,0 +1,60 @@
+"""The result of a search: an iterator of hits that also says what the search did not cover."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterator
+
+from anvil.client import protocol as pb
+from anvil.client.operations import searches
+from anvil.client.operations.session import Session, completed, iterated
+from anvil.client.values import Hit
+
+
+class _Result:
+    names_only: bool
+    """Whether the text was searched in names only, not in contents. Set once the first page has been fetched."""
+    notices: dict[str, str]
+    """Messages by their codes, such as `no-index`. Each is also logged as a warning of the logger `anvil.client`."""
+    incomplete: bool
+    """Whether the search reached a limit of the store, so that hits may be missing. Set with the last page."""
+    more: bool
+    """Whether more pages follow. After the iteration, this means that `limit` ended it."""
+
+    def __init__(self, session: Session, request: pb.SearchRequest, limit: int | None) -> None:
+        self.names_only = self.incomplete = self.more = False
+        self.notices = {}
+        self._fetched = searches.search(session, request, limit, self._note)
+
+    def _note(self, page: pb.SearchResponse) -> None:
+        self.names_only, self.more = page.names_only, bool(page.next_page_token)
+        self.incomplete = page.incomplete and not self.more
+        for notice in page.notices:
+            if notice.code not in self.notices:
+                searches.logger.warning("%s", notice.message)
+            self.notices[notice.code] = notice.message
+
+
+class Hits(_Result, Iterator[Hit]):
+    """Returned by `Client.search`. Pages are fetched as you iterate."""
+
+    def __init__(self, session: Session, request: pb.SearchRequest, limit: int | None) -> None:
+        super().__init__(session, request, limit)
+        self._hits = iterated(self._fetched)
+
+    def __next__(self) -> Hit:
+        return next(self._hits)
+
+    def close(self) -> None:
+        """End the iteration early."""
+        completed(self._fetched.aclose())
+
+
+class AsyncHits(_Result, AsyncIterator[Hit]):
+    """Returned by `AsyncClient.search`. Pages are fetched as you iterate."""
+
+    async def __anext__(self) -> Hit:
+        return await anext(self._fetched)
+
+    async def aclose(self) -> None:
+        """End the iteration early."""
+        await self._fetched.aclose()

@@ -1,0 +1,96 @@
+"""The part of a text search that no index answers: objects that are found by their names.
+
+Without a usable text index, all objects are searched by name. With an index of only some keys, its ranked hits come
+first, and the other objects follow by name. Hits by name are in the order of their keys.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from dataplane.contracts import BucketRecord
+from dataplane.errors import InvalidArgument
+from dataplane.indexes.definition import IndexDefinition
+from dataplane.indexes.query_tree import QueryTree
+from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.indexes.document_search import Match
+from dataplane.metadata.indexes.index_rows import TextIndex
+from dataplane.metadata.listings.key_ranges import KeyRange, Ranges, common, without
+from dataplane.metadata.listings.name_search import NameSearch
+from dataplane.search import notices
+from dataplane.search.notices import Notice
+from dataplane.search.query import Query
+from dataplane.search.walks import Found, Walk
+
+_ALL: Final = "all:"
+_REST: Final = "rest:"
+"""A page's place begins with one of these when it lies among all names, or among the names that follow the ranked hits.
+A search that began without an index continues without it, so that no hit is repeated or indexed."""
+
+
+@dataclass(frozen=True, slots=True)
+class Names:
+    """Which objects a text search finds by name."""
+
+    reads: Reads
+    bucket_id: int
+    tree: QueryTree
+    ranges: Ranges
+    indexed: IndexDefinition | None = None
+    """The definition of the index, which answers for the keys that it holds. None: no index is used."""
+    notice: Notice | None = None
+
+    @property
+    def only(self) -> bool:
+        """Whether no contents are searched."""
+        return self.indexed is None
+
+    def notices(self, found: Found) -> list[Notice]:
+        said = [] if self.notice is None else [self.notice]
+        return [*said, notices.names_cut()] if found.incomplete and found.place is None else said
+
+    async def walk(self, walk: Walk, matches: Sequence[Match], place: str) -> Found:
+        """Return a page of the ranked `matches`, followed by the hits by name."""
+        ranked = Found([], None)
+        if self.indexed is not None and not place.startswith(_REST):
+            # While an index is rebuilt with a narrower definition, its old generation has keys outside the new one.
+            covered = [match for match in matches if self.indexed.holds(match.key)]
+            ranked = await walk.by_rank(covered, place)
+        if ranked.place is not None or not self.ranges:
+            return ranked
+        mark = _ALL if self.only else _REST
+        if len(ranked.hits) == walk.limit:
+            return Found(ranked.hits, mark)
+        if self.only and place and not place.startswith(_ALL):
+            raise InvalidArgument("token", "...", "the index has changed since the last page; begin without a token")
+        rest = replace(walk, reader=replace(walk.reader, listed=self.ranges), limit=walk.limit - len(ranked.hits))
+        search = NameSearch(self.reads, self.bucket_id, walk.rows, self.tree, self.indexed)
+        found = await rest.by_key(place.removeprefix(mark) if place.startswith(mark) else "", search)
+        # Clients follow tokens to the end. With an index they expect a quick answer, not a scan of the whole bucket.
+        is_last = found.place is None or (found.incomplete and not self.only)
+        return Found([*ranked.hits, *found.hits], None if is_last else f"{mark}{found.place}", found.incomplete)
+
+
+def names_of(
+    reads: Reads, bucket: BucketRecord, index: TextIndex | None, query: Query, *, listed: Ranges, place: str
+) -> Names:
+    """Decide which of the `listed` keys are searched by name. `place` is where the page starts."""
+    assert query.text is not None, "only a text is searched in names"
+    names = Names(reads, bucket.id, query.text.tree, listed)
+    if query.names_only:
+        return names
+    if index is None:
+        return replace(names, notice=notices.no_index(bucket.name))
+    definition = index.definition
+    if definition.fields_only:
+        return replace(names, notice=notices.fields_only(bucket.name))
+    covered = (KeyRange.below(definition.prefix),)
+    outside = notices.outside_index(bucket.name)
+    if listed and not common(listed, covered):
+        return replace(names, notice=outside)
+    if place.startswith(_ALL) or (query.names_while_building and not index.generation):
+        return replace(names, notice=notices.building(bucket.name))
+    ranges = without(listed, covered) if query.suffix.endswith(definition.suffix) else listed
+    return replace(names, ranges=ranges, indexed=definition, notice=outside if ranges else None)

@@ -1,0 +1,51 @@
+"""Notices that tell the caller what a search did not cover, and what to do about it. Pure."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Notice(NamedTuple):
+    code: str
+    """A stable name for programs."""
+    message: str
+
+
+def no_index(bucket: str) -> Notice:
+    return Notice(
+        "no-index",
+        "Only names were searched, because the bucket has no text index. "
+        f"To search contents, create one with `anvil index create s3://{bucket}`.",
+    )
+
+
+def fields_only(bucket: str) -> Notice:
+    return Notice(
+        "fields-only",
+        "Only names were searched, because the bucket's index has only fields. "
+        f"To search contents, run `anvil index create s3://{bucket}` again without --fields-only.",
+    )
+
+
+def building(bucket: str) -> Notice:
+    return Notice(
+        "building",
+        "Only names were searched, because the text index is still being built. "
+        f"`anvil index show s3://{bucket}` says when it is ready.",
+    )
+
+
+def outside_index(bucket: str) -> Notice:
+    return Notice(
+        "outside-index",
+        "Objects outside the prefix and suffix of the text index were searched by name only. "
+        f"To search their contents, run `anvil index create s3://{bucket}` without a prefix or suffix.",
+    )
+
+
+def names_cut() -> Notice:
+    return Notice(
+        "names-cut",
+        "There are too many objects outside the text index to compare all their names. "
+        'Narrow the prefix, or page through all names with `--names-only` ("names_only": true).',
+    )
