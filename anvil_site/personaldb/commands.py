@@ -5,20 +5,18 @@ from __future__ import annotations
 import sys
 import time
 from argparse import Namespace
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 from typing import Any, Final
 
-from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.engine.arguments import existing_file, open_group, parse_moment, shared_file
 from anvil.personaldb.engine.conflicts import Policy
+from anvil.personaldb.engine.entry_log import read_log
 from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.engine.http_group import HttpGroup
-from anvil.personaldb.engine.restore import Moment
 from anvil.personaldb.engine.sync import Report, SharedFile
 from anvil.personaldb.engine.verify import verify
-from anvil.personaldb.format.entries import Kind, read_statement
-from anvil.personaldb.format.tables import changes_in
-from anvil.s3.failures import CommandFailed, UsageMistaken
+from anvil.s3.failures import CommandFailed
 from anvil_site.personaldb.conflict_commands import print_conflicts, run_conflicts
 from anvil_site.s3client.names import shown
 from anvil_site.s3client.output import readable_size
@@ -38,17 +36,15 @@ def run(session: Session, arguments: Namespace) -> int | None:
 
 def _run(session: Session, arguments: Namespace) -> int | None:
     path = Path(arguments.file)
-    if arguments.verb in ("log", "conflicts", "verify", "repair", "restore") and not beside(path).exists():
-        raise CommandFailed(f"{path} belongs to no group: there is no {beside(path)}")
+    if arguments.verb in ("log", "conflicts", "verify", "repair", "restore"):
+        shared_file(path)
     match arguments.verb:
         case "create":
-            if not path.exists():
-                raise CommandFailed(f"{path} does not exist: make it with your program first, with its tables")
-            _report(session, path, SharedFile(path, _group(session, arguments.group)).create())
+            _report(session, path, SharedFile(existing_file(path), open_group(path, arguments.group)).create())
         case "sync":
-            _report(session, path, SharedFile(path, _group_of(session, path, arguments)).sync(Policy(arguments.keep)))
+            _report(session, path, SharedFile(path, open_group(path, arguments.group)).sync(Policy(arguments.keep)))
         case "watch":
-            _watch(session, path, SharedFile(path, _group_of(session, path, arguments)), Policy(arguments.keep))
+            _watch(session, path, SharedFile(path, open_group(path, arguments.group)), Policy(arguments.keep))
         case "log":
             _log(session, path, arguments.limit)
         case "conflicts":
@@ -56,11 +52,11 @@ def _run(session: Session, arguments: Namespace) -> int | None:
         case "verify":
             return _verify(session, path)
         case "repair":
-            _repair(session, path, _group_of(session, path, arguments))
+            _repair(session, path, open_group(path, arguments.group))
         case "restore":
             _restore(session, path, arguments)
         case "project":
-            _project(session, _group_of(session, path, arguments), arguments.definition)
+            _project(session, open_group(path, arguments.group), arguments.definition)
     return None
 
 
@@ -111,22 +107,12 @@ def _repair(session: Session, path: Path, group: HttpGroup) -> None:
 
 
 def _restore(session: Session, path: Path, arguments: Namespace) -> None:
-    file, moment = SharedFile(path, _group_of(session, path, arguments)), _moment(arguments.at)
+    file, moment = SharedFile(path, open_group(path, arguments.group)), parse_moment(arguments.at)
     if not arguments.to:
         _report(session, path, file.restore(moment))
         return
     number = file.write_former(moment, Path(arguments.to))
     session.output.done(f"{arguments.to}: {path} as it was at entry {number}", file=arguments.to, index=number)
-
-
-def _moment(text: str) -> Moment:
-    if text.isdecimal():
-        return int(text)
-    try:
-        found = datetime.fromisoformat(text)
-    except ValueError:
-        raise UsageMistaken(f"--at {text}: it is the number of an entry, or a time as 2026-12-31T18:00") from None
-    return found if found.tzinfo else found.replace(tzinfo=UTC)
 
 
 def _watch(session: Session, path: Path, file: SharedFile, policy: Policy) -> None:
@@ -136,23 +122,6 @@ def _watch(session: Session, path: Path, file: SharedFile, policy: Policy) -> No
         elif told.received or told.sent_bytes:
             _report(session, path, told)
             sys.stdout.flush()
-
-
-def _group_of(session: Session, path: Path, arguments: Namespace) -> HttpGroup:
-    if arguments.group:
-        return _group(session, arguments.group)
-    if not beside(path).exists():
-        raise UsageMistaken(f"{path} belongs to no group yet: name one, as --group BUCKET/GROUP")
-    agreed = BaseCopy(beside(path))
-    name = agreed.name
-    agreed.close()
-    return _group(session, name)
-
-
-def _group(session: Session, text: str) -> HttpGroup:
-    """`BUCKET/GROUP`, or `ALIAS:BUCKET/GROUP`."""
-    found = session.object_named(text if ":" in text else f"s3://{text}")
-    return HttpGroup(session.store(found).connection, str(found.place))
 
 
 def _report(session: Session, path: Path, report: Report) -> None:
@@ -171,31 +140,11 @@ def _report(session: Session, path: Path, report: Report) -> None:
 
 
 def _log(session: Session, path: Path, limit: int) -> None:
-    agreed = BaseCopy(beside(path))
-    try:
-        last = agreed.head[0]
-        for number, entry in agreed.entries():
-            if number <= last - limit:
-                continue
-            statement = read_statement(entry.statement)
-            counts: dict[str, int] = {}
-            if statement.kind is Kind.CHANGESET:
-                for change in changes_in(entry.payload):
-                    counts[change.table] = counts.get(change.table, 0) + 1
-            what = ", ".join(f"{name}: {count}" for name, count in counts.items()) or statement.kind.value
-            moment = datetime.fromtimestamp(statement.time / 1e6, UTC)
-            session.output.result(
-                shown(f"{number:>6}  {moment:%Y-%m-%d %H:%M}  {statement.author}  {what}"),
-                index=number,
-                time=moment.isoformat(),
-                author=statement.author,
-                kind=statement.kind.value,
-                rows=counts,
-                payload_sha256=statement.payload_hash,
-                key=statement.key,
-            )
-    finally:
-        agreed.close()
+    for entry in read_log(path, limit):
+        what = ", ".join(f"{name}: {count}" for name, count in entry["rows"].items()) or entry["kind"]
+        moment = datetime.fromisoformat(entry["time"])
+        line = f"{entry['index']:>6}  {moment:%Y-%m-%d %H:%M}  {entry['author']}  {what}"
+        session.output.result(shown(line), **entry)
 
 
 def _verify(session: Session, path: Path) -> int | None:

@@ -6,17 +6,13 @@ import hashlib
 import json
 import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import psycopg
 import pytest
 
-from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.support.node_process import ROOT
-from tests.support.programs.personaldb import SCHEMA, Device
+from tests.support.programs.personaldb import SCHEMA, Device, unprotected
 from tests.support.s3_node import App, S3Node, refusal
 
 pytest.importorskip("apsw")
@@ -84,18 +80,6 @@ def test_a_submitter_learns_nothing_of_objects_that_it_may_not_use(s3_node: S3No
     for digest in (DIGEST, "0" * 64):
         query = f"personaldb&index=3&previous={'0' * 64}&sha256={digest}"
         assert submitter.raw("POST", f"/{bucket}/notes", query).code == "AccessDenied"
-
-
-@contextmanager
-def unprotected(s3_node: S3Node, group: str) -> Iterator[None]:
-    """Hide the group, so that its objects can be damaged as earlier versions allowed."""
-    socket_dir = running_socket_dir(s3_node.process.storage[0] / "postgres")
-    assert socket_dir is not None
-    rename = "UPDATE personaldb_group SET name = %s WHERE name = %s"
-    with psycopg.connect(socket_url(socket_dir, REGIONAL_DATABASE), autocommit=True) as connection:
-        connection.execute(rename, (f"hidden-{group}", group))
-        yield
-        connection.execute(rename, (group, f"hidden-{group}"))
 
 
 @pytest.mark.slow

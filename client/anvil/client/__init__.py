@@ -34,7 +34,7 @@ from anvil.client.errors import (
     Unsupported,
     WatchExpired,
 )
-from anvil.client.personaldb import PersonalDB, Synced
+from anvil.client.personaldb import PersonalDB, Repaired, Synced
 from anvil.client.search_hits import AsyncHits, Hits
 from anvil.client.searching import AsyncIndexes, Indexes
 from anvil.client.values import (
@@ -88,6 +88,7 @@ __all__ = [
     "PersonalDB",
     "PreconditionFailed",
     "Record",
+    "Repaired",
     "StreamSealed",
     "Synced",
     "TimedOut",

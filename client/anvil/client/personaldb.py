@@ -1,75 +1,109 @@
-"""`PersonalDB`: a SQLite file that people share, for programs that want to sync it themselves.
-
-The work is done by the command `anvil`, in a process of its own: two copies of SQLite in one process, Python's and the
-one that finds changes, would take each other's locks away.
-"""
+"""`PersonalDB`: a SQLite file that several devices share, for programs that sync it themselves."""
 
 from __future__ import annotations
 
-import json
-import subprocess
-import sys
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 from os import PathLike, fspath
 from typing import Any, Literal
 
-from anvil.client.errors import AnvilError, Unsupported
+from anvil.client.connection.personaldb_process import run_operation
+from anvil.client.errors import DataLoss, InvalidArgument
 
 
 @dataclass(frozen=True, slots=True)
 class Synced:
     received: int
-    """Changes of others."""
+    """The number of entries that came from other devices."""
     sent_bytes: int
     index: int
     """The last entry of the group's history."""
     conflicts: tuple[dict[str, Any], ...]
-    """With `table`, `key`, `column`, `what`, `kept` and `dropped`."""
+    """The new conflicts, with `table`, `key`, `column`, `what`, `kept`, `dropped`, `dropped_sql` and `new_key`."""
+    kept_conflicts: int = 0
+    """The number of conflicts that `PersonalDB.conflicts` lists, including earlier ones."""
+
+
+@dataclass(frozen=True, slots=True)
+class Repaired:
+    checked: int
+    """The number of objects that were downloaded and checked."""
+    repaired: tuple[int, ...]
+    """The entries whose objects were replaced."""
+    conflicts: tuple[dict[str, Any], ...]
+    """The conflicts of the sync that precedes a new snapshot."""
 
 
 class PersonalDB:
-    """Needs `pip install 'anvil-store[personaldb]'`, and the endpoint and keys in the environment."""
+    """Needs `pip install 'anvil-store-client[personaldb]'`. It finds the endpoint and the keys as aws-cli does.
+
+    Each call runs in a child process, so the program may keep the file open with `sqlite3`.
+    """
 
     def __init__(self, path: str | PathLike[str], group: str = "") -> None:
-        """`group` is `BUCKET/GROUP`; a file that belongs to one already knows it."""
+        """`group` is `BUCKET/GROUP`. A file that already belongs to a group does not need it."""
         self._path = fspath(path)
-        self._group = ("--group", group) if group else ()
+        self._group = group
 
     def create(self) -> Synced:
-        """Makes the group, with what is in the file."""
-        return _synced(self._run("create", *self._group))
+        """Create the group with the schema and the rows of the file."""
+        if not self._group:
+            raise InvalidArgument(f"create needs a group: PersonalDB({self._path!r}, 'BUCKET/GROUP')")
+        return _synced(self._run("create"))
 
     def sync(self, keep: Literal["mine", "theirs"] = "mine") -> Synced:
-        """Makes the file where there is none. `keep`: where others have changed the same value."""
-        return _synced(self._run("sync", "--keep", keep, *self._group))
+        """Exchange changes with the group, and create the file if it does not exist.
+
+        `keep` says whose value stays if another device has changed the same one.
+        """
+        if keep not in ("mine", "theirs"):
+            raise InvalidArgument(f"keep = {keep!r}: write 'mine' or 'theirs'")
+        return _synced(self._run("sync", keep=keep))
 
     def restore(self, at: int | datetime, to: str | PathLike[str] = "") -> int:
-        """Changes all rows back to what they were at an entry or a time, for everybody. With `to` it leaves them, and
-        writes a new file. The entry that is the last one of the file."""
+        """Change all rows back to what they were at an entry or a time, on every device. A naive time is in UTC.
+
+        With `to`, write that state to a new file instead. Return the last entry that the resulting file contains.
+        """
         moment = at.isoformat() if isinstance(at, datetime) else str(at)
-        return int(self._run("restore", "--at", moment, *(("--to", fspath(to)) if to else ()))[-1]["index"])
+        return int(self._run("restore", at=moment, to=fspath(to)))
+
+    def repair(self) -> Repaired:
+        """Upload the group's missing or damaged objects again. Raises `DataLoss` if this device lacks one of them."""
+        result = self._run("repair")
+        if result["unavailable"]:
+            raise DataLoss(
+                f"{self._path} has no copy of the damaged entries {', '.join(map(str, result['unavailable']))}: run "
+                "the repair on a device that has them"
+            )
+        return Repaired(result["checked"], tuple(result["repaired"]), tuple(result["conflicts"]))
 
     def log(self, limit: int = 100) -> list[dict[str, Any]]:
-        """The last entries that were agreed, without asking anybody."""
-        return self._run("log", "--limit", str(limit))
+        """Return the last entries of the history, oldest first. Works offline."""
+        return list(self._run("log", limit=limit))
 
     def verify(self) -> list[str]:
-        """What of the history and the agreed rows was changed, without asking anybody; empty where all is right."""
-        return [found["fault"] for found in self._run("verify") if "fault" in found]
+        """Check the signed history and the agreed rows, and return the faults. Works offline."""
+        return list(self._run("verify"))
 
-    def _run(self, verb: str, *arguments: str) -> list[dict[str, Any]]:
-        command = [sys.executable, "-m", "anvil_store", "personaldb", verb, "--json", *arguments, "--", self._path]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603 - no shell
-        if done.returncode and not done.stdout:
-            message = done.stderr.strip().removeprefix("anvil: ")
-            if "No module named" in message:
-                raise Unsupported("PersonalDB needs the command anvil: pip install 'anvil-store[personaldb]'")
-            raise AnvilError(message)
-        return [json.loads(line) for line in done.stdout.splitlines()]
+    def conflicts(self) -> list[dict[str, Any]]:
+        """Return the conflicts that have not been cleared, as in `Synced` and with `id` and `entry`. Works offline.
+
+        After an interrupted sync, an `id` may be None until the next sync.
+        """
+        return list(self._run("conflicts"))
+
+    def clear_conflicts(self, ids: Iterable[int]) -> list[dict[str, Any]]:
+        """Delete conflicts and their dropped values for good, and return them. Deletes none if an ID is unknown."""
+        wanted = list(ids)
+        if not all(isinstance(number, int) for number in wanted):
+            raise InvalidArgument(f"ids = {wanted!r}: give the `id` of each conflict, and sync first if one is None")
+        return list(self._run("clear_conflicts", ids=wanted))
+
+    def _run(self, operation: str, **arguments: Any) -> Any:
+        return run_operation(self._path, self._group, operation, arguments)
 
 
-def _synced(lines: list[dict[str, Any]]) -> Synced:
-    *conflicts, report = lines
-    found = tuple(line["conflict"] for line in conflicts)
-    return Synced(report["received"], report["sent_bytes"], report["index"], found)
+def _synced(report: dict[str, Any]) -> Synced:
+    return Synced(**{**report, "conflicts": tuple(report["conflicts"])})

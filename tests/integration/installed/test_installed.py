@@ -22,7 +22,7 @@ from tests.support.node_process import free_ports, give_database, read_credentia
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
-OF_OTHERS = ("control", "dataplane", "gossip")
+OF_OTHERS = ("anvil", "control", "dataplane", "gossip")
 LINK = re.compile(r'(?:href|src|action)="([^"#]+)')
 NOT_OPENED = re.compile(r"logout|/jsi18n/|\?|/api/v1/docs/")
 """Pages that end the session, and the same lists sorted and filtered in other ways."""

@@ -53,7 +53,7 @@ def client(node: Node) -> Iterator[Client]:
 def test_the_examples_of_the_manual(node: Node, tmp_path: Path) -> None:
     examples = re.findall(r"^```python\n(.*?)^```", PAGE.read_text(), re.DOTALL | re.MULTILINE)
     whole = [example for example in examples if "import" in example]
-    assert len(whole) == 2
+    assert len(whole) == 3
     environment = {**os.environ, **node.credentials, "PYTHONPATH": str(ROOT / "client")}
     printed = ""
     for example in whole:
@@ -62,7 +62,7 @@ def test_the_examples_of_the_manual(node: Node, tmp_path: Path) -> None:
         )
         assert (done.returncode, done.stderr) == (0, "")
         printed += done.stdout
-    for expected in ("b'hello'", "5 of 5", "there is one already", "does not exist", "4950", "b'xxxxxxx'"):
+    for expected in ("b'hello'", "5 of 5", "there is one already", "does not exist", "4950", "b'xxxxxxx'", "buy milk"):
         assert expected in printed
 
 

@@ -7,12 +7,16 @@ import os
 import sqlite3
 import subprocess
 import sys
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
+import psycopg
+
+from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.support.node_process import ROOT, compile_once
-from tests.support.s3_node import App
+from tests.support.s3_node import App, S3Node
 
 SCHEMA = "CREATE TABLE notes (id INTEGER PRIMARY KEY, title TEXT, body TEXT)"
 
@@ -59,3 +63,15 @@ class Device:
     def sql(self, text: str, *values: Any) -> list[Any]:
         with closing(sqlite3.connect(self.file)) as database, database:
             return database.execute(text, values).fetchall()
+
+
+@contextmanager
+def unprotected(s3_node: S3Node, group: str) -> Iterator[None]:
+    """Hide the group, so that its objects can be damaged as earlier versions allowed."""
+    socket_dir = running_socket_dir(s3_node.process.storage[0] / "postgres")
+    assert socket_dir is not None
+    rename = "UPDATE personaldb_group SET name = %s WHERE name = %s"
+    with psycopg.connect(socket_url(socket_dir, REGIONAL_DATABASE), autocommit=True) as connection:
+        connection.execute(rename, (f"hidden-{group}", group))
+        yield
+        connection.execute(rename, (group, f"hidden-{group}"))

@@ -11,5 +11,9 @@ class AccessError(SyncError):
     """The node rejects the credential or the bucket, so a retry would fail too."""
 
 
+class GroupExistsError(SyncError):
+    """The name of a new group is taken."""
+
+
 class DamagedPayloadError(SyncError):
     """The object of an entry is missing or has the wrong content."""

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from http.client import HTTPResponse
 from typing import Any, Final
 
-from anvil.personaldb.engine.errors import AccessError, DamagedPayloadError, SyncError
+from anvil.personaldb.engine.errors import AccessError, DamagedPayloadError, GroupExistsError, SyncError
 from anvil.personaldb.engine.remote import Group, Head, Received
 from anvil.personaldb.format.entries import (
     MAX_INLINE_BYTES,
@@ -24,6 +24,7 @@ from anvil.s3.connection import Connection, Reply
 from anvil.s3.failures import CommandFailed, Refused, RefusedAlways
 
 _MOVED: Final = "PreconditionFailed"
+_EXISTS: Final = "OperationAborted"
 _UNREADABLE: Final = ("NoSuchKey", "InvalidObjectState", "InvalidRequest")
 """The object is missing, archived, or encrypted with a customer's key."""
 _BYTES_AT_ONCE: Final = 64 << 20
@@ -44,7 +45,12 @@ class HttpGroup(Group):
         self.name = name
 
     def create(self, schema: bytes) -> Head:
-        return _head(json.loads(self._ask("PUT", f"/{self.name}", {"personaldb": ""}, body=schema).body))
+        try:
+            return _head(json.loads(self._ask("PUT", f"/{self.name}", {"personaldb": ""}, body=schema).body))
+        except _RefusedError as refusal:
+            if refusal.code == _EXISTS:
+                raise GroupExistsError(str(refusal)) from refusal
+            raise
 
     def head(self) -> Head:
         return self.entries(_BEYOND_ANY)[0]

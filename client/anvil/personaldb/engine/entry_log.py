@@ -1,0 +1,34 @@
+"""Summarizes the last entries of a file's history, without the network."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import closing
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.format.entries import Kind, read_statement
+from anvil.personaldb.format.tables import changes_in
+
+
+def read_log(path: Path, limit: int) -> Iterator[dict[str, Any]]:
+    """Yield the last `limit` entries, oldest first, as programs receive them in JSON."""
+    with closing(BaseCopy(beside(path))) as base:
+        last = base.head[0]
+        for number, entry in base.entries():
+            if number <= last - limit:
+                continue
+            statement = read_statement(entry.statement)
+            changes = changes_in(entry.payload) if statement.kind is Kind.CHANGESET else ()
+            yield {
+                "index": number,
+                "time": datetime.fromtimestamp(statement.time / 1e6, UTC).isoformat(),
+                "author": statement.author,
+                "kind": statement.kind.value,
+                "rows": dict(Counter(change.table for change in changes)),
+                "payload_sha256": statement.payload_hash,
+                "key": statement.key,
+            }
