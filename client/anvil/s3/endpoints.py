@@ -1,7 +1,4 @@
-"""Where stores are and who asks: aliases that people made, the environment, AWS's profiles, the node on this machine.
-
-Must not know: sockets, the command line.
-"""
+"""Finds the endpoint and the credential: in an alias, the environment, an AWS profile, or a local node's files."""
 
 from __future__ import annotations
 
@@ -28,9 +25,9 @@ class Endpoint:
     url: str
     region: str = DEFAULT_REGION
     credential: Credential | None = None
-    """None asks as nobody."""
+    """None makes requests anonymous."""
     key_source: str = field(default="", compare=False)
-    """Where the credential was found, for people."""
+    """Where the credential was found, for error messages."""
     settings: AwsSettings | None = field(default=None, compare=False, repr=False)
     """The user's AWS configuration. Only an endpoint that comes from that configuration has it."""
     credential_source: CredentialSource | None = field(default=None, compare=False, repr=False)
@@ -59,7 +56,7 @@ def read_aliases(environment: Mapping[str, str]) -> dict[str, Endpoint]:
 
 
 def write_aliases(environment: Mapping[str, str], aliases: Mapping[str, Endpoint]) -> None:
-    """Whole or not at all, and for nobody else to read."""
+    """Replace the file atomically. Only its owner can read it."""
     path = alias_file(environment)
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     document = json.dumps({name: _values(endpoint) for name, endpoint in sorted(aliases.items())}, indent=2)
@@ -74,7 +71,7 @@ def write_aliases(environment: Mapping[str, str], aliases: Mapping[str, Endpoint
 
 
 def checked_alias(name: str) -> str:
-    """At least two characters, so that `C:` stays a drive."""
+    """An alias has at least two characters, so that `C:` remains a drive letter."""
     if not _ALIAS.fullmatch(name) or name == "s3":
         raise UsageMistaken(f"{name!r} cannot be an alias: use 2 to 63 letters, digits, `-` and `_`, other than `s3`")
     return name
@@ -133,7 +130,7 @@ def _node_here(environment: Mapping[str, str]) -> Endpoint | None:
 
 
 def _lines(text: str) -> dict[str, str]:
-    """As a shell reads them."""
+    """Parse the variable assignments of a shell file."""
     pairs = (line.strip().removeprefix("export ").split("=", 1) for line in text.splitlines() if "=" in line)
     return {name: value.strip("'\"") for name, value in pairs}
 

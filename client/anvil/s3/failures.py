@@ -1,4 +1,4 @@
-"""What ends a command, or one of its transfers, with a line for people."""
+"""The errors that end a request, a transfer or a command, each with a message for the user."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ class UsageMistaken(CommandFailed):
 
 
 class Hopeless(CommandFailed):
-    """Every other transfer of the command would end so too."""
+    """Every other transfer of the command would fail in the same way."""
 
 
 class Refused(CommandFailed):
-    """The store's answer."""
+    """The store replied with an error."""
 
     def __init__(self, status: int, code: str, message: str, region: str = "") -> None:
         super().__init__(f"{code}: {message}" if message else code)
@@ -36,7 +36,7 @@ class Refused(CommandFailed):
 
 
 class RefusedAlways(Refused, Hopeless):
-    """Because of the credential or the bucket."""
+    """The store rejects the credential or the bucket, and so every request."""
 
 
 class NotThere(Refused):

@@ -31,7 +31,7 @@ class Credential:
 
 
 def encoded_path(text: str) -> str:
-    """As S3 signs and reads paths."""
+    """Percent-encode a path as S3 signs it."""
     return text if _IS_PLAIN(text) else quote(text, safe="/" + _UNRESERVED)
 
 
@@ -51,8 +51,8 @@ def signed_headers(
     now: datetime,
     service: str = SERVICE,
 ) -> dict[str, str]:
-    """`headers` with those of the signature. They have lower-case names, `host` and `x-amz-content-sha256` among them;
-    `path` and `query` are encoded already; `now` is in UTC."""
+    """Return `headers` with the signature's headers added. Their names must be in lower case and include `host` and
+    `x-amz-content-sha256`. `path` and `query` are already encoded, and `now` is in UTC."""
     moment = now.strftime("%Y%m%dT%H%M%SZ")
     signed = {**headers, "x-amz-date": moment}
     if credential.session_token:
@@ -76,8 +76,8 @@ def presigned_query(
     expires_seconds: int,
     now: datetime,
 ) -> str:
-    """The query of a URL that needs no other credential for `expires_seconds`. `headers`: those that must be sent
-    exactly so, by lower-case name, `host` among them; `path` is encoded already; `now` is in UTC."""
+    """Return the query of a URL that is valid for `expires_seconds`. The request must carry exactly these `headers`,
+    which have lower-case names and include `host`. `path` is already encoded, and `now` is in UTC."""
     moment = now.strftime("%Y%m%dT%H%M%SZ")
     scope = _scope(moment, region)
     names, lines = _canonical(headers)
@@ -101,7 +101,7 @@ def _scope(moment: str, region: str, service: str = SERVICE) -> str:
 
 
 def _canonical(headers: Mapping[str, str]) -> tuple[str, str]:
-    """The names of headers, and a line for each."""
+    """Return the signed header names and the canonical header lines."""
     names = sorted(headers)
     return ";".join(names), "".join([f"{name}:{_trimmed(headers[name])}\n" for name in names])
 
@@ -116,7 +116,7 @@ def _signature(  # noqa: PLR0917
 
 @lru_cache(maxsize=16)
 def _signer(secret_key: str, day: str, region: str, service: str) -> hmac.HMAC:
-    """To be copied, which is cheaper than a new one and lets no other thread in."""
+    """Callers use a copy, which is cheaper than a new HMAC and is safe between threads."""
     return hmac.new(signing_key(secret_key, day, region, service), digestmod="sha256")
 
 
@@ -125,7 +125,7 @@ def _encoded(text: str) -> str:
 
 
 def _trimmed(value: str) -> str:
-    """Runs of spaces as one; as bytes, because Unicode knows more of them than HTTP does."""
+    """Collapse runs of whitespace. This works on bytes, because Unicode has more whitespace characters than HTTP."""
     if " " not in value and value.isprintable():
         return value
     return b" ".join(value.encode().split()).decode()

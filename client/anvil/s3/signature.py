@@ -1,4 +1,4 @@
-"""The arithmetic of AWS Signature Version 4 that who signs and who verifies share. Pure."""
+"""The parts of AWS Signature Version 4 that signing and verifying share. Pure."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Requests and answers as bytes. `http.client` writes headers one by one and reads them as those of an e-mail, which is
-half of what a small file costs: requests and the usual answers are done here, all other answers by it.
+"""Writes request headers and parses common reply headers.
 
-Must not know: S3, how connections are made.
+`http.client` writes headers one by one and parses them with the email package, which takes half the time of a small
+transfer. It still parses all uncommon replies.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _HEADER: Final = re.compile(r"\n([^:]+):[ \t]*([^\r]*)")
 
 
 def request_head(method: str, target: str, headers: Mapping[str, str]) -> bytes:
-    """`target` is encoded already. Raises `CommandFailed` where a header would become two."""
+    """`target` is already encoded. Raises `CommandFailed` if a header contains a line break."""
     lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
     if not lines.count("\n") == lines.count("\r") == len(headers):
         name, value = next(pair for pair in headers.items() if {"\r", "\n"} & set("".join(pair)))
@@ -28,10 +28,10 @@ def request_head(method: str, target: str, headers: Mapping[str, str]) -> bytes:
 
 
 class _Headers(http.client.HTTPMessage):
-    """Not to be changed."""
+    """Read-only headers."""
 
     def __init__(self, lines: str) -> None:
-        """A line break stands before each."""
+        """Each line is preceded by a line break."""
         super().__init__()
         self._headers = _HEADER.findall(lines)
         self._first = {name.lower(): value for name, value in reversed(self._headers)}
@@ -41,14 +41,14 @@ class _Headers(http.client.HTTPMessage):
 
 
 class Answer(http.client.HTTPResponse):
-    """Not for HEAD, whose length is not that of a body."""
+    """A reply with a fast header parser. Not for HEAD, whose Content-Length does not describe a body."""
 
     def begin(self) -> None:
         if not self._began_as_usual():
             super().begin()
 
     def _began_as_usual(self) -> bool:
-        """All headers have arrived, they name the body's length, and the connection stays. Else nothing is read."""
+        """Parse a complete keep-alive header with a Content-Length. Otherwise consume nothing and return False."""
         if (head := _USUAL_HEAD.match(self.fp.peek())) is None:
             return False
         headers = _Headers(head[3].decode("latin-1"))

@@ -1,4 +1,4 @@
-"""Whether entries that a node sent are those that were agreed. Must not know: files."""
+"""Checks the signatures, the order and the payloads of entries that a node has sent."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from anvil.personaldb.engine.remote import Head, Received
 from anvil.personaldb.format.entries import Kind, check_entry, check_payload, sha256
 
 AT_ONCE: Final = 50
-"""Entries of one thread. Their signatures are a third of what catching up costs, and leave the interpreter free."""
+"""The entries in a thread's batch. Signature checks take a third of the time to catch up, and release the GIL."""
 _MOST_THREADS: Final = 4
 
 
 def check_following(head: Head, entries: Sequence[Received], index: int, previous: str) -> None:
-    """Raises `BadEntry` for the first that does not follow entry `index`, whose hash is `previous`, certified."""
+    """Raise `BadEntry` unless the entries are validly signed and follow entry `index`, whose hash is `previous`."""
 
     def check_from(start: int) -> None:
         before = sha256(entries[start - 1].statement) if start else previous

@@ -28,7 +28,7 @@ _EXISTS: Final = "OperationAborted"
 _UNREADABLE: Final = ("NoSuchKey", "InvalidObjectState", "InvalidRequest")
 """The object is missing, archived, or encrypted with a customer's key."""
 _BYTES_AT_ONCE: Final = 64 << 20
-"""So much is fetched before it is looked at; a single entry may be larger."""
+"""A batch of entries ends once it exceeds this size."""
 _BEYOND_ANY: Final = 10**17
 
 
@@ -56,7 +56,7 @@ class HttpGroup(Group):
         return self.entries(_BEYOND_ANY)[0]
 
     def entries(self, after: int) -> tuple[Head, list[Received]]:
-        """Some of those that follow; none, beyond the head."""
+        """Return the head and a batch of the entries that follow. The batch is empty beyond the head."""
         answer = self._page(after)
         head, found, size = _head(json.loads(answer.readline())), [], 0
         for entry in self._entries(answer):
@@ -67,7 +67,7 @@ class HttpGroup(Group):
         return head, found
 
     def submit(self, index: int, previous: str, kind: Kind, payload: bytes) -> Received | None:
-        """None where the group has moved on meanwhile."""
+        """Append an entry. Return None if another device appended one first."""
         query = {"personaldb": "", "index": str(index), "previous": previous, "kind": kind.value}
         body = payload
         if len(payload) > MAX_PAYLOAD_BYTES:
@@ -106,7 +106,7 @@ class HttpGroup(Group):
                     answer.seek(entry["bytes"], io.SEEK_CUR)
 
     def projections(self, definition: bytes | None = None) -> dict[str, Any]:
-        """Files that are derived from it, and the entry that they are at. `definition`: replaces them."""
+        """Return the projections and the entry that they have reached. A `definition` replaces them first."""
         method = "GET" if definition is None else "PUT"
         answer = self._ask(method, f"/{self.name}", {"personaldb-projections": ""}, body=definition or b"")
         return dict(json.loads(answer.body))

@@ -1,7 +1,7 @@
-"""Changes of a table whose primary key is not its rows' number (a text, for instance), without comparing all rows.
+"""Finds the changes of a table whose primary key is not the rowid, without comparing all rows.
 
-The number of a row differs from file to file. Rows that came or changed are found by their numbers in the live file;
-whether others were deleted shows how many there are.
+Rowids differ from file to file. New and changed rows are found by their rowids in the live file, and the row counts
+show whether any row was deleted.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from anvil.personaldb.format.values import Row, name_of
 def difference_by_keys(
     database: apsw.Connection, name: str, table: Table, ranges: Sequence[Range], keys: Sequence[Row]
 ) -> bytes:
-    """`ranges`: of numbers in the live file; `keys`: primary keys. Rows that are in neither are as they were."""
+    """Return the changeset. Only rows with a live rowid in `ranges` or a primary key in `keys` are new or changed."""
     number = next(one for one in ("rowid", "_rowid_", "oid") if one not in map(str.lower, table.columns))
     of_key = " AND ".join(f"r.{name_of(table.columns[place])} = ?" for place in table.key)
     copied = ", ".join(f"o.{name_of(column)}" for column in table.columns)

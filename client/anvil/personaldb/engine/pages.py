@@ -1,8 +1,7 @@
-"""What of a SQLite file is as it was when somebody last looked, told by its pages.
+"""Finds the parts of a SQLite file that have not changed, by hashing its pages. Pure.
 
-A table is a tree whose leaves each have the rows of a range of numbers (rowids). A leaf with the bytes and the range
-that it had has the rows that it had. Format: https://www.sqlite.org/fileformat2.html. Pure: must not know SQL, how
-files are read.
+A table is a B-tree, and each leaf holds the rows of a range of rowids. If a leaf has the same bytes and the same range
+as before, its rows are unchanged. The file format is described at https://www.sqlite.org/fileformat2.html.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ HIGHEST: Final = (1 << 63) - 1
 _DIGEST_BYTES: Final = 16
 _BLOCK_BYTES: Final = 1 << 20
 _HEADER_BYTES: Final = 100
-"""At the beginning of page 1."""
+"""The size of the file header at the beginning of page 1."""
 _INNER_TABLE: Final = 5
 _INNER_INDEX: Final = 2
 
@@ -30,15 +29,15 @@ EVERYTHING: Final = Range(LOWEST, HIGHEST)
 
 @dataclass(frozen=True, slots=True)
 class Tree:
-    """Of a table or an index."""
+    """The pages of a table or an index."""
 
     leaves: Mapping[int, Range]
-    """By their pages' numbers. Those of an index have no ranges."""
+    """The rowid range of each leaf, by page number. Every leaf of an index has the range `EVERYTHING`."""
     inner: frozenset[int]
 
 
 class Image:
-    """A file that does not change meanwhile. `read` gets an offset and a length."""
+    """A SQLite file that does not change while it is read. `read` takes an offset and a length."""
 
     def __init__(self, read: Callable[[int, int], bytes], size: int) -> None:
         self._read = read
@@ -47,7 +46,7 @@ class Image:
         self._pages = size // self._page_bytes
 
     def tree(self, root: int) -> Tree:
-        """All leaves are equally deep: only what is above them is read."""
+        """Return the tree at a root page. All leaves have the same depth, so only one of them has to be read."""
         level, inner = {root: EVERYTHING}, set[int]()
         while self._is_inner(next(iter(level))):
             inner.update(level)
@@ -55,7 +54,7 @@ class Image:
         return Tree(level, frozenset(inner))
 
     def digests(self, trees: Mapping[str, Tree]) -> Iterator[tuple[int, bytes]]:
-        """Of each page, with where it belongs."""
+        """Yield the number and digest of each page. The digest of a leaf also covers its tree and its range."""
         places = {
             number: (hashlib.blake2b(name.encode(), digest_size=16).digest(), struct.pack(">qq", *keys))
             for name, tree in trees.items()
@@ -103,7 +102,7 @@ def read(digests: bytes) -> frozenset[bytes]:
 
 
 def joined(ranges: Collection[Range]) -> list[Range]:
-    """The same numbers in as few ranges as possible, in order."""
+    """Merge overlapping and adjacent ranges, and return them in order."""
     found: list[Range] = []
     for each in sorted(ranges):
         if found and each.first <= found[-1].last + 1:
@@ -118,7 +117,7 @@ def _start(number: int) -> int:
 
 
 def _number(page: bytes, place: int) -> int:
-    """SQLite's varint."""
+    """Decode a signed 64-bit varint."""
     found = 0
     for byte in page[place : place + 8]:
         found = found << 7 | byte & 0x7F

@@ -15,15 +15,15 @@ class Head:
     index: int
     hash: str
     keys: Mapping[str, bytes]
-    """Public ones by their names."""
+    """The public keys by name."""
     revoked: frozenset[str] = frozenset()
     snapshot: int | None = None
-    """The newest entry with all rows."""
+    """The number of the newest snapshot entry."""
 
 
 @dataclass(frozen=True, slots=True)
 class Received:
-    """An entry as the node sent it: nothing of it is checked."""
+    """An entry as the node sent it, not yet verified."""
 
     statement: str
     signature: bytes

@@ -1,7 +1,7 @@
-"""Whether the agreed copy is what the group agreed on, found out without a network.
+"""Checks offline that the base copy holds what the group agreed on.
 
-Each entry must follow the one before it and be signed by a key that the copy knows; schema and rows must be those that
-all entries together make. Must not know: the command line.
+Each entry must follow the previous one and be signed by a known key. Replaying all entries must produce the schema and
+the rows of the base copy.
 """
 
 from __future__ import annotations
@@ -23,22 +23,22 @@ from anvil.personaldb.format.tables import compare_with, difference
 from anvil.personaldb.format.values import row_with_key
 
 _NAMED: Final = 10
-"""Rows that are not right."""
+"""The number of wrong rows that are reported individually."""
 
 
 @dataclass(frozen=True, slots=True)
 class Verified:
-    """Where there are faults nothing else is told."""
+    """If there are faults, the other fields are empty."""
 
     entries: int
     keys: tuple[str, ...]
     unsent: int
-    """Rows of the live file that were changed since the last sync."""
+    """The number of rows in the live file that have changed since the last sync."""
     faults: tuple[str, ...]
 
 
 def verify(path: Path) -> Verified:
-    """Raises `SyncError` where there is no agreed copy."""
+    """Raises `SyncError` if the base copy cannot be opened."""
     with closing(BaseCopy(beside(path))) as agreed:
         faults: list[str] = []
         try:
@@ -51,7 +51,7 @@ def verify(path: Path) -> Verified:
 
 
 def _unsent(path: Path, agreed: BaseCopy) -> int:
-    """In tables whose schema is as it was agreed."""
+    """Count the changed rows of the tables whose schema has not changed."""
     with closing(open_live(path, agreed.path)) as live:
         same = {name for _, name, _ in _table_statements(live) & set(agreed.schema.statements)}
         changes = difference(live, {name: table for name, table in agreed.tables.items() if name in same})
@@ -77,7 +77,7 @@ def _faults(agreed: BaseCopy) -> Iterator[str]:
 
 
 def _fault_of_chain(agreed: BaseCopy, replay: Replay) -> str | None:
-    """The first."""
+    """Return the first fault in the chain of entries, or None."""
     revoked, vouched = agreed.revoked, 0
     kinds = dict(list(agreed.database.execute("SELECT number, CAST(quote(kind) AS BLOB) FROM _anvil_entry")))
     try:

@@ -1,7 +1,7 @@
-"""What grants, policies and relationships call a row: `GROUP/TABLE/KEY`, as an object below the group's name. Pure.
+"""The name of a row in grants, policies and relationships: `GROUP/TABLE/KEY`, like an object below the group. Pure.
 
-The columns of a primary key follow each other in the table's order, so that `notes/ann/*` are the rows whose first is
-`ann`.
+The columns of a primary key are joined in the table's order, so `notes/ann/*` matches the rows whose first key column
+is `ann`.
 """
 
 from __future__ import annotations
@@ -11,22 +11,22 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 MAX_ROWS: Final = 10_000
-"""That are judged one by one: of a changeset, or shared with a reader."""
+"""The most rows that are authorized individually, in a changeset or for a reader."""
 MAX_NAME_BYTES: Final = 1_024
 
 
 def row_name(table: str, key: Sequence[Any]) -> str:
-    """Below the group's. Only the last column keeps its slashes: `ann/x` must not pass for something of `ann`."""
+    """Return `TABLE/KEY`. Slashes are escaped in all but the last column, so that `ann/x` cannot pass for `ann`."""
     *first, last = (value.hex() if isinstance(value, bytes) else str(value) for value in key)
     return "/".join([table, *(text.replace("%", "%25").replace("/", "%2F") for text in first), last])
 
 
 @dataclass(frozen=True, slots=True)
 class Shared:
-    """Some rows of a group."""
+    """A set of a group's rows."""
 
     folders: frozenset[str]
-    """All whose names begin with one of these, which end in a slash; "" stands for all."""
+    """Prefixes of row names, each ending in a slash. The empty string matches all rows."""
     rows: frozenset[str]
 
     def __contains__(self, name: str) -> bool:

@@ -1,6 +1,6 @@
-"""Values of rows, out of SQLite and back into it, also texts that are no UTF-8: programs may store any bytes as one.
+"""Reads values from SQLite and binds them again, including text that is not valid UTF-8.
 
-apsw can neither read nor bind such a text. Must not know: which tables there are, what a change means.
+Programs may store any bytes as text, but apsw can neither read nor bind such a value.
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ import apsw
 Row = tuple[Any, ...]
 
 _UNDEFINED, _INTEGER, _REAL, _TEXT, _BLOB, _NULL = range(6)
-"""What a value of a changeset begins with."""
+"""The type bytes that precede the values in a changeset."""
 _NUMBERS: Final = {_INTEGER: struct.Struct(">q"), _REAL: struct.Struct(">d")}
 _WITH_LETTER: Final = (
     "CASE typeof({0}) WHEN 'text' THEN CAST('t' || {0} AS BLOB) WHEN 'blob' THEN CAST('b' || {0} AS BLOB) ELSE {0} END"
 )
-"""A column's texts and blobs as blobs, with a letter before them that tells which."""
+"""Selects the texts and blobs of a column as blobs, prefixed with a letter for the original type."""
 
 
 @dataclass(frozen=True, slots=True)
 class RawText:
-    """A text that is no UTF-8."""
+    """A text value that is not valid UTF-8."""
 
     data: bytes
 
@@ -49,12 +49,12 @@ def is_identical(one: Any, other: Any) -> bool:
 
 
 def name_of(text: str) -> str:
-    """As SQL writes it."""
+    """Quote an SQL identifier."""
     return '"' + text.replace('"', '""') + '"'
 
 
 def mark(value: Any) -> str:
-    """What stands in a statement for a value of `bound`."""
+    """Return the SQL placeholder for a value that is passed through `bound`."""
     return "CAST(? AS TEXT)" if isinstance(value, RawText) else "?"
 
 
@@ -63,12 +63,12 @@ def bound(values: Iterable[Any]) -> Row:
 
 
 def equal(columns: Iterable[str], values: Iterable[Any], between: str = " AND ") -> str:
-    """`column = ?` for each."""
+    """Return `column = ?` for each column, joined by `between`."""
     return between.join(f"{name_of(column)} = {mark(value)}" for column, value in zip(columns, values, strict=True))
 
 
 def selected(database: apsw.Connection, columns: Iterable[str], source: str, values: Sequence[Any] = ()) -> list[Row]:
-    """`source`: all of the query from FROM on."""
+    """Return the rows of a query. `source` is the rest of the query, beginning with FROM."""
     names = [name_of(column) for column in columns]
     try:
         return list(database.execute(f"SELECT {', '.join(names)} {source}", bound(values)))
@@ -84,7 +84,7 @@ def _without_letter(value: Any) -> Any:
 
 
 def alone(change: Any) -> tuple[bytes, int]:
-    """A changeset of this one change, and where its flag for indirect changes is, which its rows follow."""
+    """Return a changeset of this one change, and the offset of its indirect flag. The rows follow that flag."""
     builder = apsw.ChangesetBuilder()  # type: ignore[no-untyped-call]
     try:
         builder.add_change(change)
@@ -97,7 +97,7 @@ def alone(change: Any) -> tuple[bytes, int]:
 
 
 def rows_of(change: Any) -> tuple[Row | None, Row | None]:
-    """The old and the new values of an `apsw.TableChange`."""
+    """Return the old and the new values of an `apsw.TableChange`."""
     try:
         return change.old, change.new
     except UnicodeDecodeError:
@@ -105,13 +105,13 @@ def rows_of(change: Any) -> tuple[Row | None, Row | None]:
 
 
 def row_with_key(change: Any) -> Row:
-    """Of the two the one that has the primary key."""
+    """Return the row that holds the primary key: the old one if there is one, otherwise the new one."""
     old, new = rows_of(change)
     return old or new or ()
 
 
 def read_rows(change: Any) -> tuple[Row | None, Row | None]:
-    """As `rows_of`, out of its bytes, as SQLite has just written them."""
+    """Like `rows_of`, but decode the bytes of the change. SQLite has just written them, so they are well formed."""
     changeset, place = alone(change)
     values, count = _values(changeset, place + 1), change.column_count
     if change.op == "UPDATE":
@@ -136,7 +136,7 @@ def _values(changeset: bytes, place: int) -> Row:
 
 
 def _varint(data: bytes, place: int) -> tuple[int, int]:
-    """One of SQLite's below 2^56, and where it ends."""
+    """Decode a varint below 2^56. Return it and the offset that follows it."""
     number = 0
     while data[place] >= 0x80:
         number, place = number << 7 | data[place] & 0x7F, place + 1
