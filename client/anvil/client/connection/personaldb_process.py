@@ -52,6 +52,8 @@ _BY_STATUS: Final[Mapping[int, type[errors.AnvilError]]] = {
 
 def run_operation(path: str, group: str, operation: str, arguments: Mapping[str, Any]) -> Any:
     """Return the result of a method of `anvil.personaldb.worker`."""
+    if find_spec("fcntl") is None:
+        raise errors.Unsupported(f"PersonalDB needs POSIX file locks, which {sys.platform} does not have")
     if missing := [name for name in _EXTRA if find_spec(name) is None]:
         raise errors.Unsupported(f"PersonalDB needs {', '.join(missing)}: pip install 'anvil-store-client[personaldb]'")
     request = json.dumps({"path": path, "group": group, "operation": operation, "arguments": arguments})
