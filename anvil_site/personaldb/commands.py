@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from anvil.personaldb.engine.arguments import existing_file, open_group, parse_moment, shared_file
 from anvil.personaldb.engine.conflicts import Policy
+from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.entry_log import read_log
 from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.engine.http_group import HttpGroup
@@ -42,7 +43,9 @@ def _run(session: Session, arguments: Namespace) -> int | None:
         case "create":
             _report(session, path, SharedFile(existing_file(path), open_group(path, arguments.group)).create())
         case "sync":
-            _report(session, path, SharedFile(path, open_group(path, arguments.group)).sync(Policy(arguments.keep)))
+            declarations = Declarations(arguments.rename, arguments.drop, arguments.fill, arguments.schema)
+            file = SharedFile(path, open_group(path, arguments.group), declarations)
+            _report(session, path, file.sync(Policy(arguments.keep)))
         case "watch":
             _watch(session, path, SharedFile(path, open_group(path, arguments.group)), Policy(arguments.keep))
         case "log":
@@ -107,7 +110,8 @@ def _repair(session: Session, path: Path, group: HttpGroup) -> None:
 
 
 def _restore(session: Session, path: Path, arguments: Namespace) -> None:
-    file, moment = SharedFile(path, open_group(path, arguments.group)), parse_moment(arguments.at)
+    file = SharedFile(path, open_group(path, arguments.group), Declarations(fills=arguments.fill))
+    moment = parse_moment(arguments.at)
     if not arguments.to:
         _report(session, path, file.restore(moment))
         return

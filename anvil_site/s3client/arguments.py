@@ -86,6 +86,19 @@ def _add_shared(own: dict[str, argparse.ArgumentParser]) -> None:
         own[name].add_argument("--no-tags", action="store_true", help="copy objects without their tags")
 
 
+def _add_declarations(sync: argparse.ArgumentParser, restore: argparse.ArgumentParser) -> None:
+    for parsers, name, value, text in (
+        ((sync,), "--rename", "OLD=NEW", "a table was renamed, or with TABLE.OLD=NEW a column"),
+        ((sync,), "--drop", "TABLE[.COLUMN]", "a table or a column was dropped, not renamed"),
+        ((sync, restore), "--fill", "TABLE.COLUMN=SQL", "the value for rows that have none in a NOT NULL column"),
+    ):
+        for parser in parsers:
+            parser.add_argument(name, action="append", default=[], metavar=value, help=f"{text}; repeatable")
+    sync.add_argument(
+        "--schema", choices=("mine", "theirs"), help="whose schema is the newer one, if both have changed"
+    )
+
+
 def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:
     names = "create|sync|watch|conflicts|log|verify|repair|restore|project"
     verbs = personaldb.add_subparsers(dest="verb", required=True, metavar=names)
@@ -97,7 +110,7 @@ def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:
         ("conflicts", "print what merges on this device have dropped or renumbered"),
         ("log", "print what was agreed, and who changed it"),
         ("verify", "check the whole history and its certificates, offline"),
-        ("repair", "upload the group's missing or damaged objects again from this device"),
+        ("repair", "upload missing or damaged objects again, and withdraw a schema that nobody can apply"),
         ("restore", "bring rows back as they were, in a new file or for everybody"),
         ("project", "keep read-only files with some tables, columns and rows in the group's bucket"),
     ):
@@ -112,6 +125,7 @@ def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:
         own[name].add_argument(
             "--keep", choices=("mine", "theirs"), default="mine", help="if others changed the same value; default: mine"
         )
+    _add_declarations(own["sync"], own["restore"])
     own["conflicts"].add_argument(
         "--clear", nargs="+", default=[], metavar="ID", help="remove these conflicts with their values, or `all`"
     )

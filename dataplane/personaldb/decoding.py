@@ -5,59 +5,89 @@ from __future__ import annotations
 
 import json
 from collections import Counter
+from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
 import apsw
 
-from anvil.personaldb.format.entries import PROJECTION, ROWS, Kind
+from anvil.personaldb.format.entries import PROJECTION, ROWS, TRIAL, Kind, object_name, sha256
 from anvil.personaldb.format.full_text import virtual_tables
-from anvil.personaldb.format.history import derive
+from anvil.personaldb.format.history import derive, replay
+from anvil.personaldb.format.migration import read_migration
 from anvil.personaldb.format.row_names import MAX_NAME_BYTES, MAX_ROWS, Shared, row_name
 from anvil.personaldb.format.schema import (
     NotShareable,
-    make_schema,
-    read_document,
     read_snapshot_schema,
     tables_of,
 )
 from anvil.personaldb.format.values import RawText, row_with_key, rows_of
 from dataplane.forks.answers import serve
 from dataplane.forks.forking import fork_for_each
+from dataplane.personaldb.trials import check_migration, check_snapshot, created
+
+Parts = list[tuple[str, int, str]]
+"""The kind, size and hash of the payloads that follow each other in a task's data."""
+
+
+class _DamagedHistoryError(NotShareable):
+    """The object of an accepted entry does not have the agreed content."""
 
 
 def _answer(task: dict[str, Any], data: bytes) -> bytes:
-    """`Y` and a document, or `N` and the reason."""
+    """`Y` and a document, or `N` and the reason; `D` in its place if an earlier entry is at fault."""
     try:
         if task["kind"] == PROJECTION:
             return b"Y" + _derive(data, task["parts"], task["wanted"], task["readers"])
+        if task["kind"] == TRIAL:
+            _try(data, task["parts"], Kind(task["proposed"]))
+            return b"Y"
         if task["kind"] == ROWS:
             return b"Y" + json.dumps(_rows(data, task["tables"]), ensure_ascii=False).encode()
         if task["kind"] == Kind.SCHEMA:
-            found = _tables(data)
+            found = _tables(data, is_first=task["tables"] is None)
         elif task["kind"] == Kind.SNAPSHOT:
             found = _snapshot(data, task["tables"])
         else:
             found = _changes(data, task["tables"])
         return b"Y" + json.dumps(found).encode()
     except NotShareable as reason:
-        return b"N" + str(reason).encode(errors="replace")
+        return (b"D" if isinstance(reason, _DamagedHistoryError) else b"N") + str(reason).encode(errors="replace")
 
 
-def _derive(data: bytes, parts: list[tuple[str, int]], wanted: dict[str, Any], readers: dict[str, Any]) -> bytes:
+def _derive(data: bytes, parts: Parts, wanted: dict[str, Any], readers: dict[str, Any]) -> bytes:
     """A file with some of what the parts of `data` make together."""
-    entries, start = [], 0
-    for kind, size in parts:
-        entries.append((Kind(kind), data[start : start + size]))
-        start += size
     shared = {name: Shared(frozenset(folders), frozenset(rows)) for name, (folders, rows) in readers.items()}
-    return derive(entries, wanted, shared)
+    return derive(_entries(data, parts), wanted, shared)
 
 
-def _tables(data: bytes) -> dict[str, Any]:
-    database = apsw.Connection(":memory:")
-    make_schema(database, read_document(data))
-    return _described(database)
+def _entries(data: bytes, parts: Parts) -> Iterator[tuple[Kind, bytes]]:
+    start = 0
+    for kind, size, payload_hash in parts:
+        payload, start = data[start : start + size], start + size
+        if sha256(payload) != payload_hash:
+            raise _DamagedHistoryError(f"the object {object_name(Kind(kind), payload_hash)} is damaged")
+        yield Kind(kind), payload
+
+
+def _try(data: bytes, parts: Parts, kind: Kind) -> None:
+    """Check the payload that follows the parts against the rows that they make."""
+    database, schema = replay(_entries(data, parts))
+    payload = data[sum(size for _, size, _ in parts) :]
+    if kind is Kind.SNAPSHOT:
+        check_snapshot(database, schema, payload)
+    else:
+        check_migration(database, schema, read_migration(payload))
+
+
+def _tables(data: bytes, *, is_first: bool) -> dict[str, Any]:
+    migration = read_migration(data)
+    if is_first and migration.lineage is not None:
+        raise NotShareable("the first schema of a group cannot be a migration")
+    tables = _described(created(migration.schema))
+    if migration.changes:
+        _changes(migration.changes, tables)
+    return tables
 
 
 def _snapshot(data: bytes, tables: dict[str, Any]) -> dict[str, Any]:
@@ -85,6 +115,7 @@ def _changes(data: bytes, tables: dict[str, Any]) -> dict[str, dict[str, int]]:
     """How many rows of each table it inserts, updates and deletes."""
     counts: dict[str, Counter[str]] = {}
     try:
+        apsw.Changeset.invert(data)  # fails for a patchset, which devices cannot merge
         for change in apsw.Changeset.iter(data):
             if change.name not in tables:
                 raise NotShareable(f"the changeset changes the table {change.name!r}, which the group does not have")
@@ -92,12 +123,25 @@ def _changes(data: bytes, tables: dict[str, Any]) -> dict[str, dict[str, int]]:
                 raise NotShareable(f"the changeset has other columns for the table {change.name!r} than the group")
             if change.op == "UPDATE" and _sets_key(change):
                 raise NotShareable(f"the changeset updates a primary key of {change.name!r}, which SQLite's never do")
+            if not _is_complete(change):
+                raise NotShareable(f"the changeset has a row of {change.name!r} that lacks values or a primary key")
             counts.setdefault(change.name, Counter())[change.op.lower()] += 1
     except (apsw.Error, UnicodeDecodeError) as error:
         raise NotShareable(f"the changeset is damaged: {error}") from error
     if not counts:
         raise NotShareable("the changeset changes nothing")
     return {name: dict(count) for name, count in counts.items()}
+
+
+def _is_complete(change: Any) -> bool:
+    """Return whether a change has a key, and the values that a device needs in order to apply and undo it."""
+    old, new = rows_of(change)
+    row = old or new or ()
+    if any(row[place] is None or row[place] is apsw.no_change for place in change.pk_columns):
+        return False
+    if old is None or new is None:
+        return not any(value is apsw.no_change for value in row)
+    return all(after is apsw.no_change or before is not apsw.no_change for before, after in zip(old, new, strict=True))
 
 
 def _sets_key(change: Any) -> bool:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from importlib.util import find_spec
 from typing import Any, Final, Protocol
 
-from anvil.personaldb.format.entries import GENESIS, ROWS, Kind, Statement, read_statement, sha256
+from anvil.personaldb.format.entries import GENESIS, ROWS, TRIAL, Kind, Statement, read_statement, sha256
 from anvil.personaldb.format.row_names import MAX_NAME_BYTES, MAX_ROWS
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, PreconditionFailed
@@ -26,11 +26,15 @@ from dataplane.metadata.personaldb.head_rows import HeadRows
 from dataplane.metadata.personaldb.key_rows import KeyRows
 from dataplane.personaldb.heads import Heads
 from dataplane.personaldb.signing import SigningKeys
+from dataplane.personaldb.stored_history import Read, load_history
 
 _NODE: Final = "node"
 """Author of renewals."""
 _MOST_ANSWERED: Final = 2 * MAX_ROWS * MAX_NAME_BYTES
 _LIMITS: Final = Limits(memory_bytes=1 << 30, cpu_seconds=30)
+_MAX_TRIAL_BYTES: Final = 256 << 20
+"""Of the newest snapshot and the entries after it."""
+_TRIAL_LIMITS: Final = Limits(memory_bytes=2 << 30, cpu_seconds=120)
 
 Pieces = Callable[[], AsyncIterator[bytes | memoryview]]
 
@@ -45,6 +49,10 @@ class Rights(Protocol):
     async def refused(self, names: Sequence[str]) -> list[str]:
         """Of tables or rows, by their names below the group's, those that it may not change."""
         ...
+
+
+class UnreadablePayloadError(Exception):
+    """The object of an earlier entry is missing, archived, or encrypted with a customer's key."""
 
 
 class NotAllowed(Exception):
@@ -111,8 +119,8 @@ class PersonalDbs:
             return found, False
         return await self.rows.find(bucket_id, name), True
 
-    async def submit(self, group: Group, wanted: Proposal, rights: Rights) -> StoredEntry:
-        """Again with the same it answers the same.
+    async def submit(self, group: Group, wanted: Proposal, rights: Rights, read: Read) -> StoredEntry:
+        """Again with the same it answers the same. `read` gives access to the payloads that are objects.
 
         Raises `PreconditionFailed` where the head is another one by now, `InvalidArgument`, `NotAllowed`.
         """
@@ -121,6 +129,8 @@ class PersonalDbs:
         found = await self._decoded(wanted, group.tables)
         if not await rights.has_all():
             await self._judge(wanted, sorted(found), rights)
+        if wanted.kind is not Kind.CHANGESET:
+            await self._try_on_rows(group, wanted, read)
         entry = await self._certified(group.uid, wanted)
         if not await self._append(group, wanted, entry, found if wanted.kind is Kind.SCHEMA else None):
             return await self._former(group, wanted)
@@ -138,6 +148,35 @@ class PersonalDbs:
                 if await self._append(group, wanted, entry):
                     return replace(group, head_index=wanted.index, head_hash=entry.hash)
         return group
+
+    async def _try_on_rows(self, group: Group, wanted: Proposal, read: Read) -> None:
+        """Rebuild the group's rows, and raise `InvalidArgument` unless the schema or snapshot fits them.
+
+        A group that is too large is not tried: its devices skip a schema that does not fit. A snapshot is also accepted
+        if the history is damaged, because that is how a damaged snapshot is replaced.
+        """
+        history = await load_history(self.rows, group, _MAX_TRIAL_BYTES)
+        if history.size > _MAX_TRIAL_BYTES:
+            return
+
+        async def pieces() -> AsyncIterator[bytes | memoryview]:
+            async for piece in history.pieces(read):
+                yield piece
+            async for piece in wanted.payload.pieces():
+                yield piece
+
+        task = {"kind": TRIAL, "proposed": wanted.kind, "parts": history.parts}
+        size = history.size + wanted.payload.size
+        try:
+            answer = await ask(self._nursery, task, size, pieces(), limits=_TRIAL_LIMITS, most=_MOST_ANSWERED)
+        except UnreadablePayloadError as error:
+            answer = b"D" + str(error).encode()
+        if answer[:1] == b"Y" or (answer[:1] == b"D" and wanted.kind is Kind.SNAPSHOT):
+            return
+        reason = answer[1:].decode(errors="replace") or f"to apply it takes more than {_TRIAL_LIMITS}"
+        if answer[:1] == b"D":
+            reason += ". Run `anvil personaldb repair` first"
+        raise InvalidArgument("body", f"{wanted.payload.size} bytes", reason)
 
     async def _judge(self, wanted: Proposal, tables: Sequence[str], rights: Rights) -> None:
         """Who may not change a table must be allowed each of its rows that the entry changes."""

@@ -9,14 +9,15 @@ it, how objects are stored.
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
-from anvil.personaldb.format.entries import PROJECTION, Kind, object_name, read_statement
+from anvil.personaldb.format.entries import PROJECTION
 from dataplane.errors import InvalidArgument
 from dataplane.forks.answers import Limits, ask
 from dataplane.forks.nursery import Nursery
-from dataplane.metadata.personaldb.group_rows import Group, GroupRows, StoredEntry
+from dataplane.metadata.personaldb.group_rows import Group, GroupRows
+from dataplane.personaldb.stored_history import Read, load_history
 
 MAX_PROJECTIONS: Final = 20
 MAX_FILE_BYTES: Final = 64 << 20
@@ -26,8 +27,6 @@ _LIMITS: Final = Limits(memory_bytes=1 << 30, cpu_seconds=30)
 Definition = dict[str, Any]
 Readers = dict[str, tuple[list[str], list[str]]]
 """The folders and rows that each may read, as `row_names.Shared` has them."""
-Read = Callable[[str], AsyncIterator[bytes | memoryview]]
-"""The object of a key."""
 Write = Callable[[str, bytes], Awaitable[None]]
 
 
@@ -64,38 +63,15 @@ class Projections:
 
     async def write(self, group: Group, definition: Definition, readers: Readers, read: Read, write: Write) -> None:
         """All files, as the group is now. Raises `InvalidArgument`, and what `read` and `write` do."""
-        entries = await self._entries(group)
-        told = [(read_statement(entry.statement), entry.payload) for entry in entries]
-
-        async def pieces() -> AsyncIterator[bytes | memoryview]:
-            for statement, payload in told:
-                if payload is not None:
-                    yield payload
-                else:
-                    async for piece in read(object_name(statement.kind, statement.payload_hash)):
-                        yield piece
-
-        parts = [(statement.kind.value, statement.size) for statement, _ in told]
-        size = sum(length for _, length in parts)
+        history = await load_history(self._rows, group)
         for key, wanted in definition.items():
-            task = {"kind": PROJECTION, "parts": parts, "wanted": wanted, "readers": readers}
-            answer = await ask(self._nursery, task, size, pieces(), limits=_LIMITS, most=MAX_FILE_BYTES)
+            task = {"kind": PROJECTION, "parts": history.parts, "wanted": wanted, "readers": readers}
+            answer = await ask(
+                self._nursery, task, history.size, history.pieces(read), limits=_LIMITS, most=MAX_FILE_BYTES
+            )
             if answer[:1] != b"Y":
                 reason = answer[1:].decode(errors="replace") or (
                     f"to make it takes more than {_LIMITS}, or it has more than {MAX_FILE_BYTES >> 20} MiB"
                 )
                 raise InvalidArgument("projection", key, reason)
             await write(key, answer[1:])
-
-    async def _entries(self, group: Group) -> list[StoredEntry]:
-        """From the newest snapshot on."""
-        found: list[StoredEntry] = []
-        after = (group.snapshot_index or 1) - 1
-        while after < group.head_index:
-            if not (page := await self._rows.page(group, after)):
-                break  # it is being deleted
-            found += page
-            after += len(page)
-        first = 1 if group.snapshot_index else 0
-        later = [entry for entry in found[first:] if read_statement(entry.statement).kind is not Kind.SNAPSHOT]
-        return [*found[:first], *later]

@@ -12,14 +12,15 @@ import hashlib
 import json
 import re
 from collections.abc import AsyncIterator, Sequence
+from functools import partial
 from typing import Any, Final
 
 from anvil.personaldb.format.entries import MAX_INLINE_BYTES, MAX_PAYLOAD_BYTES, Kind, object_name
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.contracts import ObjectVersion
-from dataplane.errors import EntityTooLarge, InvalidArgument
+from dataplane.errors import DomainError, EntityTooLarge, InvalidArgument, Unavailable
 from dataplane.metadata.personaldb.group_rows import Group, PayloadObject, StoredEntry
-from dataplane.personaldb.groups import NotAllowed, Payload, Proposal, payload_of
+from dataplane.personaldb.groups import NotAllowed, Payload, Proposal, UnreadablePayloadError, payload_of
 from dataplane.personaldb.heads import Heads
 from dataplane.personaldb.shared_group import Head
 from s3gateway.authorization.stages import Access
@@ -71,7 +72,8 @@ class GroupOfCall:
 
     async def submit(self, index: int, previous: str, kind: Kind, payload: bytes, payload_hash: str) -> StoredEntry:
         call = self._call
-        if not await call.authorization.allows(_writing(call, call.key)):
+        # The answer to a schema or a snapshot depends on the group's rows, so it takes the right to read them.
+        if kind is not Kind.CHANGESET or not await call.authorization.allows(_writing(call, call.key)):
             await call.authorization.require(Access(OBJECT_READ, ("s3:GetObject",), call.bucket, call.key))
         if kind is Kind.SNAPSHOT and not payload_hash:
             raise InvalidArgument("kind", kind.value, "a snapshot is an object, which sha256 names")
@@ -83,7 +85,7 @@ class GroupOfCall:
         is_new = index == group.head_index + 1  # who has lost an answer gets it from a full bucket too
         async with call.objects.room(call.bucket, size=len(found.inline or b"") if is_new else 0):
             try:
-                return await self._dbs.submit(group, wanted, _Rights(call))
+                return await self._dbs.submit(group, wanted, _Rights(call), partial(_read_payload, call))
             except NotAllowed as reason:
                 raise S3Error("AccessDenied", f"Access Denied: {reason}") from None
 
@@ -214,6 +216,20 @@ async def _payload_of_object(call: Call, kind: Kind, name: str) -> Payload:
     if digest.hexdigest() != name:
         raise InvalidArgument("sha256", name, "the object has another hash; upload it again")
     return Payload(name, version.size, lambda: _read(call, version), None, PayloadObject(call.bucket, version))
+
+
+async def _read_payload(call: Call, name: str) -> AsyncIterator[bytes | memoryview]:
+    """Yield the payload object of an accepted entry. Only the sandboxed process sees its content."""
+    try:
+        version = await call.objects.open(call.bucket, f"{call.key}/{name}")
+        if version.seal is not None:
+            version = await unsealed(call, call.bucket, version, reads=True)
+        async for piece in _read(call, version):
+            yield piece
+    except Unavailable:
+        raise
+    except (DomainError, S3Error) as error:
+        raise UnreadablePayloadError(f"the object {call.key}/{name} cannot be read") from error
 
 
 async def _read(call: Call, version: ObjectVersion) -> AsyncIterator[bytes | memoryview]:

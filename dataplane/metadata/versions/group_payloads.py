@@ -1,4 +1,4 @@
-"""Protects the objects that hold large PersonalDB entries, `GROUP/changeset-SHA256` and `GROUP/snapshot-SHA256`.
+"""Protects the objects that hold large PersonalDB entries, `GROUP/KIND-SHA256` for changesets, schemas and snapshots.
 
 While an entry of the group refers to such a key, its current object can be replaced only by the same content and
 cannot be deleted. The check runs in the committing transaction under the key's lock, so it covers every API and job.
@@ -19,7 +19,7 @@ from dataplane.metadata.database.tables import PERSONALDB_ENTRY, PERSONALDB_GROU
 from dataplane.metadata.versions.key_lock import HeldKey
 from dataplane.seals import SealKind
 
-_PAYLOAD_KEY: Final = re.compile(r"(?P<group>.+)/(?P<kind>changeset|snapshot)-(?P<hash>[0-9a-f]{64})", re.DOTALL)
+_PAYLOAD_KEY: Final = re.compile(r"(?P<group>.+)/(?P<kind>changeset|schema|snapshot)-(?P<hash>[0-9a-f]{64})", re.DOTALL)
 
 # A statement is a JSON array in which the payload's hash directly follows the kind.
 IS_REFERENCED = statement(

@@ -17,10 +17,12 @@ import apsw
 
 from anvil.personaldb.engine.conflicts import Conflict, add_conflicts, read_conflict
 from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.misfits import complete_new_file
 from anvil.personaldb.engine.remote import Head, Received
 from anvil.personaldb.engine.resurrected_rows import Place, changed_in
-from anvil.personaldb.format.conversion import convert
+from anvil.personaldb.format.conversion import apply_or_skip
 from anvil.personaldb.format.entries import GENESIS, Kind, read_statement, sha256
+from anvil.personaldb.format.migration import read_migration
 from anvil.personaldb.format.schema import (
     Schema,
     make_schema,
@@ -188,11 +190,8 @@ class BaseCopy:
                 statement = read_statement(entry.statement)
                 if statement.kind is Kind.CHANGESET:
                     apply_agreed(self.database, self.tables, entry.payload)
-                elif statement.kind is Kind.SCHEMA and (schema := read_document(entry.payload)) != self.schema:
-                    convert(self.database, self.schema, schema, only_tables=True)
-                    self.database.execute("UPDATE _anvil_state SET value = ? WHERE name = 'schema'", (entry.payload,))
-                    self.tables = tables_of(self.database)
-                    self._forget("schema")
+                elif statement.kind is Kind.SCHEMA:
+                    self._migrate(statement.index, entry.payload)
                 add_entry(self.database, entry)
                 if conflicts and entry is entries[-1]:
                     add_conflicts(self.database, statement.index, conflicts)
@@ -205,6 +204,20 @@ class BaseCopy:
             raise
         finally:
             self._forget("head")
+
+    @property
+    def skipped_entry(self) -> int | None:
+        """The last schema entry, if it was inapplicable. The node then expects changesets for the wrong tables."""
+        number: int | None = self.state("skipped_entry")
+        return number
+
+    def _migrate(self, number: int, payload: bytes) -> None:
+        schema = apply_or_skip(self.database, self.schema, read_migration(payload))
+        self.set_state("skipped_entry", number if schema is None else None)
+        if schema is not None:
+            self.database.execute("UPDATE _anvil_state SET value = ? WHERE name = 'schema'", (schema.document(),))
+            self.tables = tables_of(self.database)
+            self._forget("schema")
 
     def _forget(self, name: str) -> None:
         """What was read once, and has changed."""
@@ -249,7 +262,7 @@ def make_live_file(path: Path, agreed: BaseCopy) -> None:
 
     def fill(database: apsw.Connection) -> None:
         copy_rows(database, agreed)
-        make_schema(database, agreed.schema, ("index", "view", "trigger"))
+        add_conflicts(agreed.database, agreed.head[0], complete_new_file(database, agreed.schema))
 
     make_file(path, fill, replaces=False)
 

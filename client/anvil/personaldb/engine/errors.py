@@ -17,3 +17,12 @@ class GroupExistsError(SyncError):
 
 class DamagedPayloadError(SyncError):
     """The object of an entry is missing or has the wrong content."""
+
+
+class DeclarationNeededError(SyncError):
+    """A schema change has more than one possible meaning, and the user must say which."""
+
+    def __init__(self, message: str, choices: list[list[str]]) -> None:
+        super().__init__(message)
+        self.choices = choices
+        """For each open question, the flags of which one answers it."""

@@ -57,9 +57,9 @@ def find_changes(live: apsw.Connection, agreed: BaseCopy) -> Found:
             return Found(schema)
         touched, pages = (None, b"") if image is None else _touched(live, agreed, image)
         if touched is None:
-            _require_keys(live, agreed.tables)
+            require_keys(live, agreed.tables)
             return Found(schema, difference(live, agreed.tables), pages)
-        _require_keys(live, {name: agreed.tables[name] for name in touched})
+        require_keys(live, {name: agreed.tables[name] for name in touched})
         ranges: dict[str, list[Range] | None] = {}
         found_changes = []
         for name, found in touched.items():
@@ -160,7 +160,7 @@ def _owners(live: apsw.Connection, changed: set[int]) -> set[int]:
     return found
 
 
-def _require_keys(live: apsw.Connection, tables: Tables) -> None:
+def require_keys(live: apsw.Connection, tables: Tables) -> None:
     """SQLite allows rows whose primary key is NULL, and does not see their changes."""
     for name, table in tables.items():
         if table.may_lack_key:

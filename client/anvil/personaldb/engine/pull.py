@@ -7,25 +7,31 @@ sync goes on there. Must not know: where entries come from.
 from __future__ import annotations
 
 import json
-import tempfile
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing
 from functools import cache, partial
-from itertools import groupby
+from itertools import chain, groupby
 from pathlib import Path
+from typing import Final
 
 import apsw
 
 from anvil.personaldb.engine.base_copy import BaseCopy
 from anvil.personaldb.engine.conflict_list import read_merge_marker
 from anvil.personaldb.engine.conflicts import Conflict, Policy, write_conflict
+from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.engine.merge import Past, merge
+from anvil.personaldb.engine.migration_plan import Plan
+from anvil.personaldb.engine.rebase import rebasing
 from anvil.personaldb.engine.remote import Received
-from anvil.personaldb.engine.resurrected_rows import returned_in
-from anvil.personaldb.format.conversion import convert
+from anvil.personaldb.engine.resurrected_rows import Place, returned_in
 from anvil.personaldb.format.entries import Kind, read_statement
-from anvil.personaldb.format.schema import Schema, read_document, read_schema, tables_of
-from anvil.personaldb.format.tables import apply_agreed, difference, in_transaction, joined, opened
+from anvil.personaldb.format.migration import Migration, read_migration
+from anvil.personaldb.format.schema import read_schema, tables_of
+from anvil.personaldb.format.tables import in_transaction, joined, opened
+
+_BATCH_BYTES: Final = 64 << 20
 
 
 def open_live(path: Path, agreed: Path | None = None) -> apsw.Connection:
@@ -38,8 +44,19 @@ def open_live(path: Path, agreed: Path | None = None) -> apsw.Connection:
     return live
 
 
-def take(path: Path, agreed: BaseCopy, entries: Sequence[Received], policy: Policy) -> int:
-    """Merge the entries that follow the agreed head, and return how many were changesets of others."""
+def take(
+    path: Path,
+    agreed: BaseCopy,
+    entries: Sequence[Received],
+    *,
+    later: Iterable[Sequence[Received]],
+    policy: Policy,
+    declarations: Declarations,
+) -> int:
+    """Merge the entries that follow the agreed head, and return how many were changes of others.
+
+    `later` yields the batches after `entries`. They are fetched only if the schema has changed on either side.
+    """
     live = open_live(path)
     try:
         if agreed.tables and not read_schema(live).statements:
@@ -53,13 +70,73 @@ def take(path: Path, agreed: BaseCopy, entries: Sequence[Received], policy: Poli
         if known:
             agreed.append(known, lost if read_statement(known[-1].statement).index == merged else ())
         new = entries[len(known) :]
-        for segment in _segments(new):
-            agreed.append(segment, _bring_in(live, path, agreed, segment, policy))
+        if _spans_schemas(live, agreed, new):
+            received = _take_across_schemas(path, agreed, chain([new], later), policy, declarations)
+        else:
+            received = sum(map(_is_changeset, new))
+            for segment in _segments(new):
+                agreed.append(segment, _bring_in(path, agreed, segment, policy))
         if agreed.head[0] >= merged:
             live.execute("DROP TABLE IF EXISTS main._anvil_merged")
-        return sum(map(_is_changeset, new))
+        return received
     finally:
         live.close()
+
+
+def _spans_schemas(live: apsw.Connection, agreed: BaseCopy, entries: Sequence[Received]) -> bool:
+    """Return whether the entries change the tables, or change rows that the live file has in another schema."""
+    return any(_is_migration(agreed, entry) for entry in entries) or (
+        any(map(_is_changeset, entries)) and read_schema(live) != agreed.schema
+    )
+
+
+def _is_migration(agreed: BaseCopy, entry: Received) -> bool:
+    is_schema = read_statement(entry.statement).kind is Kind.SCHEMA
+    return is_schema and read_migration(entry.payload) != Migration(agreed.schema)
+
+
+def _take_across_schemas(
+    path: Path, agreed: BaseCopy, batches: Iterable[Sequence[Received]], policy: Policy, declarations: Declarations
+) -> int:
+    with rebasing(path, agreed) as rebase, closing(open_live(path)) as live:
+        for batch in batches:
+            rebase.add(batch)
+        first, last = agreed.head[0], rebase.theirs.head[0]
+
+        def merge_changes(theirs: bytes, plan: Plan) -> list[Conflict]:
+            names = {source.table: name for name, source in plan.origin_to_target.items()}
+
+            def renamed(places: Iterable[Place]) -> set[Place]:
+                return {(names[table], key) for table, key in places if table in names}
+
+            returned = returned_in(entry.payload for _, entry in rebase.theirs.entries(first) if _is_changeset(entry))
+            past = Past(
+                renamed(agreed.brought_back), renamed(returned), cache(lambda: renamed(agreed.changed_since_equal()))
+            )
+            return merge(live, tables_of(live), theirs, policy, past)
+
+        def work() -> list[Conflict]:
+            conflicts = rebase.merge_into(live, declarations, merge_changes)
+            _mark(live, last, conflicts)
+            return conflicts
+
+        conflicts, received = in_transaction(live, work), 0
+        for batch in _batches(entry for _, entry in rebase.theirs.entries(first)):
+            received += sum(_is_changeset(entry) or _is_migration(agreed, entry) for entry in batch)
+            agreed.append(batch, conflicts if read_statement(batch[-1].statement).index == last else ())
+        return received
+
+
+def _batches(entries: Iterable[Received]) -> Iterator[list[Received]]:
+    batch, size = [], 0
+    for entry in entries:
+        batch.append(entry)
+        size += len(entry.payload)
+        if size > _BATCH_BYTES:
+            yield batch
+            batch, size = [], 0
+    if batch:
+        yield batch
 
 
 def _is_own(agreed: BaseCopy, entry: Received) -> bool:
@@ -81,54 +158,28 @@ def _segments(entries: Sequence[Received]) -> Iterator[list[Received]]:
             yield from ([entry] for entry in found)
 
 
-def _bring_in(
-    live: apsw.Connection, path: Path, agreed: BaseCopy, segment: Sequence[Received], policy: Policy
-) -> list[Conflict]:
+def _bring_in(path: Path, agreed: BaseCopy, segment: Sequence[Received], policy: Policy) -> list[Conflict]:
     """Into the live file."""
     last = read_statement(segment[-1].statement).index
     kind = read_statement(segment[0].statement).kind
-    if kind in (Kind.RENEWAL, Kind.SNAPSHOT):
-        return []
-    if kind is Kind.SCHEMA:
-        _bring_schema(live, path, agreed.schema, read_document(segment[0].payload), last)
+    if kind is not Kind.CHANGESET:
         return []
     payloads = [entry.payload for entry in segment]
     theirs, past = joined(payloads), Past(agreed.brought_back, returned_in(payloads), cache(agreed.changed_since_equal))
     merging = partial(merge, policy=policy, past=past)
-    if (here := read_schema(live)) == agreed.schema:
-        return _merge(path, agreed.path, theirs, last, merging)
-    with tempfile.TemporaryDirectory(dir=path.absolute().parent, prefix=f".{path.name}-") as folder:
-        former = Path(folder) / "former"
-        theirs = _translated(agreed, theirs, here, former)
-        return _merge(path, former, theirs, last, merging)
-
-
-def _bring_schema(live: apsw.Connection, path: Path, former: Schema, new: Schema, number: int) -> None:
-    here = read_schema(live)
-    if here == new:
-        return
-    if here != former:
-        names = {name for _, name, _ in set(here.statements) ^ set(new.statements)}
-        raise SyncError(
-            f"others have changed the schema, and so has a program here: {', '.join(sorted(names)) or 'user_version'}. "
-            f"Bring {path} to the same schema with the newer version of the program"
-        )
-
-    def work() -> None:
-        _mark(live, number)
-        convert(live, here, new)
-
-    in_transaction(live, work)
+    return _merge(path, agreed, theirs, last, merging)
 
 
 def _merge(
-    path: Path, agreed: Path, theirs: bytes, number: int, merging: Callable[..., list[Conflict]]
+    path: Path, agreed: BaseCopy, theirs: bytes, number: int, merging: Callable[..., list[Conflict]]
 ) -> list[Conflict]:
     if not theirs:
         return []
-    live = open_live(path, agreed)
+    live = open_live(path, agreed.path)
 
     def work() -> list[Conflict]:
+        if read_schema(live) != agreed.schema:
+            raise SyncError(f"a program changed the schema of {path} during the sync: sync again")
         conflicts = merging(live, tables_of(live), theirs)
         _mark(live, number, conflicts)
         return conflicts
@@ -144,21 +195,3 @@ def _mark(live: apsw.Connection, number: int, conflicts: Sequence[Conflict] = ()
     documents = json.dumps([write_conflict(conflict) for conflict in conflicts])
     live.execute("DROP TABLE IF EXISTS main._anvil_merged")
     live.execute("CREATE TABLE main._anvil_merged AS SELECT ? AS number, ? AS conflicts", (number, documents))
-
-
-def _translated(agreed: BaseCopy, theirs: bytes, schema: Schema, former: Path) -> bytes:
-    """Changes of the agreed schema as ones of that which a newer program here has made. `former` becomes the agreed
-    copy in that schema."""
-    following = former.with_name("following")
-    for path, changes in ((former, b""), (following, theirs)):
-        agreed.database.execute("VACUUM INTO ?", (str(path),))
-        database = opened(path)
-        if changes:
-            apply_agreed(database, agreed.tables, changes)
-        in_transaction(database, partial(convert, database, agreed.schema, schema, only_tables=True))
-        database.close()
-    database = opened(following, agreed=former)
-    try:
-        return difference(database, tables_of(database))
-    finally:
-        database.close()

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from anvil.personaldb.engine.base_copy import BaseCopy
 from anvil.personaldb.engine.conflicts import Conflict
 from anvil.personaldb.engine.errors import DamagedPayloadError
-from anvil.personaldb.engine.remote import Group
+from anvil.personaldb.engine.rebase import rebasing
+from anvil.personaldb.engine.remote import Group, Received
 from anvil.personaldb.format.entries import Kind, sha256
 
 
@@ -44,3 +47,11 @@ def repair_payloads(agreed: BaseCopy, group: Group) -> Repair:
             else:
                 result.unavailable.append(statement.index)
     return result
+
+
+def find_skipped_schema(path: Path, agreed: BaseCopy, batches: Iterable[Sequence[Received]]) -> int | None:
+    """Return the group's last schema entry if nobody can apply it. `batches` are the entries that this device lacks."""
+    with rebasing(path, agreed) as rebase:
+        for batch in batches:
+            rebase.theirs.append(batch)
+        return rebase.theirs.skipped_entry

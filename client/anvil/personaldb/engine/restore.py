@@ -2,47 +2,53 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import closing
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
+from itertools import chain, takewhile
 from pathlib import Path
 
 import apsw
 
 from anvil.personaldb.engine.base_copy import BaseCopy, make_file
+from anvil.personaldb.engine.conflicts import add_conflicts
+from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.frameworks import RECORD_TABLES
+from anvil.personaldb.engine.misfits import fill_required_columns
 from anvil.personaldb.engine.pull import open_live
 from anvil.personaldb.engine.remote import Group, Received
 from anvil.personaldb.engine.replay import Replay
-from anvil.personaldb.format.conversion import convert
-from anvil.personaldb.format.entries import BadEntry, Statement, read_statement
+from anvil.personaldb.format.conversion import enforce_constraints, lineage_of, make_derived, relax_tables
+from anvil.personaldb.format.entries import BadEntry, Kind, Statement, read_statement
+from anvil.personaldb.format.errors import NotShareable
+from anvil.personaldb.format.layout import layout_of, same_key
+from anvil.personaldb.format.lineage import Name, renamed, with_same_keys
+from anvil.personaldb.format.migration import Fill, read_migration
 from anvil.personaldb.format.schema import Schema, make_schema, read_schema, tables_of
-from anvil.personaldb.format.tables import apply_agreed, difference, in_transaction
+from anvil.personaldb.format.tables import apply_agreed, attach, difference, in_transaction, opened
+from anvil.personaldb.format.values import name_of
 
 Moment = int | datetime
 """An entry, or the last one before a time."""
 
 
-def write_former(path: Path, agreed: BaseCopy, group: Group, moment: Moment, schema: Schema | None = None) -> int:
-    """Into a new file, with the schema of then unless another is given. The entry. Raises `SyncError`."""
+def write_former(path: Path, agreed: BaseCopy, group: Group, moment: Moment) -> int:
+    """Write a new file with the schema and rows of then, and return the entry. Raises `SyncError`."""
     found = 0
 
     def fill(database: apsw.Connection) -> None:
         nonlocal found
-        replay = Replay(database, agreed.group, agreed.keys)
-        database.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")  # there is no file until it is whole
-        for number, entry in _history(agreed, group, moment):
-            if _is_after(read_statement(entry.statement), moment):
-                break
-            replay.add(number, entry)
+        replay, _ = _replay_until(database, agreed, group, moment)
         database.execute("PRAGMA journal_mode = DELETE")
-        if not replay.index or (isinstance(moment, int) and moment != replay.index):
-            raise SyncError(f"{agreed.name} has the entries 1 to {agreed.head[0]}: `anvil personaldb log` lists them")
         found = replay.index
-        if schema is None:
-            make_schema(database, replay.schema, ("index", "view", "trigger"))
-        else:
-            in_transaction(database, partial(convert, database, replay.schema, schema, only_tables=True))
+        try:
+            make_derived(database, replay.schema)
+        except NotShareable as error:
+            raise SyncError(f"entry {found}: {error}. Name an earlier or a later entry") from error
 
     try:
         make_file(path, fill, replaces=False)
@@ -53,27 +59,93 @@ def write_former(path: Path, agreed: BaseCopy, group: Group, moment: Moment, sch
     return found
 
 
-def bring_back(path: Path, agreed: BaseCopy, group: Group, moment: Moment) -> int:
-    """The rows of the live file, in its schema. The entry. Raises `SyncError`, `NotShareable`."""
-    live = open_live(path)
-    schema = read_schema(live)
-    live.close()
-    former = path.with_name(f".{path.name}-former")
-    former.unlink(missing_ok=True)
-    try:
-        found = write_former(former, agreed, group, moment, schema)
-        live = open_live(path, former)
+def bring_back(path: Path, agreed: BaseCopy, group: Group, moment: Moment, declarations: Declarations) -> None:
+    """Give the live file the rows of then, in its present schema. Raises `SyncError`, `NotShareable`."""
+    with tempfile.TemporaryDirectory(dir=path.absolute().parent, prefix=f".{path.name}-") as folder:
+        former_path = Path(folder) / "former"
         try:
-            in_transaction(live, partial(_undo, live))
-        finally:
-            live.close()
-    finally:
-        former.unlink(missing_ok=True)
-    return found
+            with closing(apsw.Connection(str(Path(folder) / "replayed"))) as database:
+                replay, later = _replay_until(database, agreed, group, moment)
+                database.execute("VACUUM INTO ?", (str(former_path),))
+                with closing(opened(former_path)) as former:
+                    former.execute("PRAGMA synchronous = OFF")
+                    fills = _follow_migrations(former, replay, later, agreed.head[0])
+                    _complete(former, agreed, fills, declarations)
+        except BadEntry as error:
+            raise SyncError(str(error)) from error
+        with closing(open_live(path, former_path)) as live:
+            in_transaction(live, partial(_undo, live, agreed.schema))
 
 
-def _undo(live: apsw.Connection) -> None:
-    tables = tables_of(live)
+def _replay_until(
+    database: apsw.Connection, agreed: BaseCopy, group: Group, moment: Moment
+) -> tuple[Replay, Iterator[tuple[int, Received]]]:
+    """Return the state at that moment, and the entries after it."""
+    replay, entries = Replay(database, agreed.group, agreed.keys), _history(agreed, group, moment)
+    database.execute("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF")  # there is no file until it is whole
+    later: Iterator[tuple[int, Received]] = iter(())
+    for number, entry in entries:
+        if _is_after(read_statement(entry.statement), moment):
+            later = chain([(number, entry)], entries)
+            break
+        replay.add(number, entry)
+    if not replay.index or (isinstance(moment, int) and moment != replay.index):
+        raise SyncError(f"{agreed.name} has the entries 1 to {agreed.head[0]}: `anvil personaldb log` lists them")
+    return replay, later
+
+
+def _follow_migrations(
+    former: apsw.Connection, replay: Replay, later: Iterable[tuple[int, Received]], last: int
+) -> dict[Name, Fill]:
+    """Convert the former rows by each later migration, without its row changes. Return the values for new columns."""
+    fills: dict[Name, Fill] = {}
+    for number, entry in takewhile(lambda one: one[0] <= last, later):
+        old = replay.schema
+        if replay.add(number, entry).kind is not Kind.SCHEMA or replay.schema is old:
+            continue
+        migration, before, after = read_migration(entry.payload), layout_of(old), layout_of(replay.schema)
+        lineage = with_same_keys(lineage_of(old, migration), before, after)
+        if replaced := sorted(
+            (before.keys() & after.keys()) - lineage.keys() - {one.table for one in lineage.values()}
+        ):
+            raise SyncError(
+                f"entry {number} has changed the primary key of {replaced[0]!r}, so earlier rows cannot be restored "
+                "in place: restore them to a new file with --to"
+            )
+        relax_tables(former, replay.schema, lineage, volatile_defaults=True)
+        fills = renamed(fills, lineage) | dict(migration.fills)
+    return fills
+
+
+def _complete(
+    former: apsw.Connection, agreed: BaseCopy, fills: Mapping[Name, Fill], declarations: Declarations
+) -> None:
+    """Fill the NOT NULL columns that the former rows lack, if possible with present values, and check the rows."""
+    layout = layout_of(agreed.schema)
+    attach(former, "present", agreed.path)
+    for name, table in layout.items():
+        for column in (name_of(one) for one in table.value_columns if table.columns[one].not_null):
+            former.execute(
+                f"UPDATE main.{name_of(name)} AS f SET {column} = p.{column} FROM present.{name_of(name)} p "
+                f"WHERE f.{column} IS NULL AND {same_key(table, 'p', 'f')}"
+            )
+    remedy = "Restore them to a new file with --to, or run the command"
+    conflicts = fill_required_columns(former, layout.values(), fills, declarations, ("the former rows", remedy))
+    try:
+        enforce_constraints(former, agreed.schema)
+        indexes = tuple(index for table in layout.values() for index in table.indexes)
+        make_schema(former, replace(agreed.schema, statements=indexes), ("index",))
+    except NotShareable as error:
+        raise SyncError(f"the former rows cannot be restored in place: {error}. Write a new file with --to") from error
+    former.execute("DETACH present")
+    add_conflicts(agreed.database, agreed.head[0], conflicts)
+
+
+def _undo(live: apsw.Connection, schema: Schema) -> None:
+    """The schema stays, and so do a framework's records of the migrations that have led to it."""
+    if read_schema(live) != schema:
+        raise SyncError("a program changed the schema during the restore: try again")
+    tables = {name: table for name, table in tables_of(live).items() if name not in RECORD_TABLES}
     if changes := difference(live, tables):
         apply_agreed(live, tables, apsw.Changeset.invert(changes))
 

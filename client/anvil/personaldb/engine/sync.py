@@ -23,12 +23,14 @@ from anvil.personaldb.engine.base_copy import (
 )
 from anvil.personaldb.engine.conflict_list import count_conflicts, start_reporting, take_unreported
 from anvil.personaldb.engine.conflicts import Conflict, Policy
+from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.entry_checks import check_following
 from anvil.personaldb.engine.errors import AccessError, SyncError
 from anvil.personaldb.engine.local_changes import find_changes
+from anvil.personaldb.engine.outgoing_migration import prepare_migration
 from anvil.personaldb.engine.pull import open_live, take
 from anvil.personaldb.engine.remote import Group, Head, Received
-from anvil.personaldb.engine.repair import Repair, repair_payloads
+from anvil.personaldb.engine.repair import Repair, find_skipped_schema, repair_payloads
 from anvil.personaldb.engine.restore import Moment, bring_back, write_former
 from anvil.personaldb.engine.resurrected_rows import flagged
 from anvil.personaldb.format.entries import (
@@ -69,8 +71,9 @@ class Report:
 
 
 class SharedFile:
-    def __init__(self, path: Path, group: Group) -> None:
+    def __init__(self, path: Path, group: Group, declarations: Declarations | None = None) -> None:
         self._path = path
+        self._declarations = declarations or Declarations()
         self._group = group
 
     def create(self) -> Report:
@@ -106,23 +109,34 @@ class SharedFile:
             before = self._sync(Policy.MINE)
             agreed = BaseCopy(beside(self._path))
             try:
-                bring_back(self._path, agreed, self._group, moment)
+                bring_back(self._path, agreed, self._group, moment, self._declarations)
             finally:
                 agreed.close()
             return replace(self._sync(Policy.MINE), received=before.received, conflicts=before.conflicts)
 
     def repair(self) -> Repair:
-        """Upload damaged payloads again. A damaged snapshot is replaced by a new one, after a sync."""
+        """Upload damaged payloads again, then sync, withdraw an inapplicable schema and replace a damaged snapshot."""
         with _alone(self._path):
             with closing(BaseCopy(beside(self._path))) as agreed:
                 result = repair_payloads(agreed, self._group)
-            if result.damaged_snapshot is not None:
+                skipped = (
+                    None if result.unavailable else find_skipped_schema(self._path, agreed, self._new_batches(agreed))
+                )
+            if skipped is not None or result.damaged_snapshot is not None:
                 result.conflicts = self._sync(Policy.MINE).conflicts
                 with closing(BaseCopy(beside(self._path))) as agreed:
-                    if not self._submit(agreed, Kind.SNAPSHOT, snapshot_of(agreed)):
-                        raise SyncError("the group changed while a new snapshot was made: try again")
-                result.repaired.append(result.damaged_snapshot)
+                    if not self._restate_schema(agreed) or not (
+                        result.damaged_snapshot is None or self._submit(agreed, Kind.SNAPSHOT, snapshot_of(agreed))
+                    ):
+                        raise SyncError("the group changed during the repair: try again")
+                result.repaired += filter(None, (skipped, result.damaged_snapshot))
             return result
+
+    def _new_batches(self, agreed: BaseCopy) -> Iterator[Sequence[Received]]:
+        head, entries = self._group.entries(agreed.head[0])
+        self._check(head, entries, *agreed.head)
+        yield entries
+        yield from self._batches_after(entries, head.index)
 
     def write_former(self, moment: Moment, path: Path) -> int:
         """Into a new file. Which entry was the last then."""
@@ -203,10 +217,20 @@ class SharedFile:
                     agreed.append(entries)
                     continue
                 make_live_file(self._path, agreed)
-            is_last = not entries or read_statement(entries[-1].statement).index == head.index
-            report.received += take(self._path, agreed, entries, policy)
-            if is_last:
+            later = self._batches_after(entries, head.index)
+            report.received += take(
+                self._path, agreed, entries, later=later, policy=policy, declarations=self._declarations
+            )
+            if not entries or agreed.head[0] >= head.index:
                 return
+
+    def _batches_after(self, entries: Sequence[Received], last: int) -> Iterator[Sequence[Received]]:
+        """Fetch and check the entries that follow these, at least up to the entry `last`."""
+        while entries and (statement := read_statement(entries[-1].statement)).index < last:
+            previous = sha256(entries[-1].statement)
+            head, entries = self._group.entries(statement.index)
+            self._check(replace(head, group=statement.group), entries, statement.index, previous)
+            yield entries
 
     def _check(self, head: Head, entries: Sequence[Received], index: int, previous: str) -> None:
         """Raises `SyncError` unless they follow, certified."""
@@ -222,17 +246,38 @@ class SharedFile:
             found = find_changes(live, agreed)
         finally:
             live.close()
-        is_new_schema = found.schema != agreed.schema
-        if is_new_schema or found.changes:
+        if found.schema != agreed.schema:
+            return self._send_migration(agreed)
+        if found.changes:
             self._make_durable()
-        if is_new_schema:
-            return self._send(agreed) if self._submit(agreed, Kind.SCHEMA, found.schema.document()) else None
+            if not self._restate_schema(agreed):
+                return None
         if len(found.changes) > MOST_AT_ONCE:
             return self._send_parts(agreed, found.changes)
         if found.changes and not self._submit(agreed, Kind.CHANGESET, flagged(found.changes, agreed.brought_back)):
             return None
         agreed.remember_live_pages(found.pages)
         return len(found.changes)
+
+    def _send_migration(self, agreed: BaseCopy) -> int | None:
+        migration = prepare_migration(self._path, agreed, self._declarations, MOST_AT_ONCE)
+        self._make_durable()
+        if not self._submit(agreed, Kind.SCHEMA, payload := migration.document()):
+            return None
+        rest = self._send(agreed)
+        return None if rest is None else len(payload) + rest
+
+    def _restate_schema(self, agreed: BaseCopy) -> bool:
+        """After a schema entry that everybody skips, tell the node which tables the group really has."""
+        if (number := agreed.skipped_entry) is None:
+            return True
+        try:
+            return self._submit(agreed, Kind.SCHEMA, agreed.schema.document())
+        except SyncError as error:
+            raise SyncError(
+                f"entry {number} of {agreed.name} is a schema that nobody can apply, and this device could not "
+                f"withdraw it ({error}). Run `anvil personaldb repair` on a device that may write the whole group"
+            ) from error
 
     def _send_parts(self, agreed: BaseCopy, changes: bytes) -> int | None:
         for part in parts(changes, PART_BYTES):

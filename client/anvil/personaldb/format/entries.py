@@ -32,6 +32,8 @@ PROJECTION: Final = "projection"
 READER: Final = "$reader"
 """Among the conditions of a projection: the rows that this user may read. Versions that know no readers find no such
 column, and write nothing."""
+TRIAL: Final = "trial"
+"""Not an entry, but the attempt to apply a schema or a snapshot to a group's rows."""
 ROWS: Final = "rows"
 """No entry, but the names of the rows that one changes."""
 

@@ -7,13 +7,14 @@ Must not know: signatures, where entries come from.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, Final
 
 import apsw
 
-from anvil.personaldb.format.conversion import convert
+from anvil.personaldb.format.conversion import apply_or_skip
 from anvil.personaldb.format.entries import READER, Kind
 from anvil.personaldb.format.full_text_projection import ordinary_tables, with_full_text
+from anvil.personaldb.format.migration import read_migration
 from anvil.personaldb.format.row_names import Shared, row_name
 from anvil.personaldb.format.schema import (
     ROW_NUMBER,
@@ -21,12 +22,13 @@ from anvil.personaldb.format.schema import (
     NotShareable,
     Schema,
     Table,
-    read_document,
     read_snapshot_schema,
     tables_of,
 )
 from anvil.personaldb.format.tables import apply_agreed
 from anvil.personaldb.format.values import name_of
+
+_RENAMED: Final = "_anvil_renamed"
 
 
 def take_step(database: apsw.Connection, schema: Schema, kind: Kind, payload: bytes) -> Schema:
@@ -36,12 +38,18 @@ def take_step(database: apsw.Connection, schema: Schema, kind: Kind, payload: by
         schema = read_snapshot_schema(database)
         database.execute(f"DROP TABLE {SNAPSHOT_TABLE}")
     elif kind is Kind.SCHEMA:
-        new = read_document(payload)
-        convert(database, schema, new, only_tables=True)
-        schema = new
+        schema = apply_or_skip(database, schema, read_migration(payload)) or schema
     elif kind is Kind.CHANGESET:
         apply_agreed(database, tables_of(database), payload)
     return schema
+
+
+def replay(entries: Iterable[tuple[Kind, bytes]]) -> tuple[apsw.Connection, Schema]:
+    """Return a database in memory with the tables and rows that the entries make, and its schema."""
+    database, schema = apsw.Connection(":memory:"), Schema((), 0, 0)
+    for kind, payload in entries:
+        schema = take_step(database, schema, kind, payload)
+    return database, schema
 
 
 def derive(entries: Iterable[tuple[Kind, bytes]], wanted: Mapping[str, Any], readers: Mapping[str, Shared]) -> bytes:
@@ -49,9 +57,8 @@ def derive(entries: Iterable[tuple[Kind, bytes]], wanted: Mapping[str, Any], rea
 
     Raises `NotShareable`.
     """
-    database, schema = apsw.Connection(":memory:"), Schema((), 0, 0)
-    for kind, payload in entries:
-        schema = take_step(database, schema, kind, payload)
+    database, schema = replay(entries)
+    _restore_defined_names(database, schema, wanted)
     database.execute("ATTACH ':memory:' AS derived")
     tables = tables_of(database)
     for name, of_table in ordinary_tables(schema, wanted).items():
@@ -59,6 +66,27 @@ def derive(entries: Iterable[tuple[Kind, bytes]], wanted: Mapping[str, Any], rea
             raise NotShareable(f"there is no table {name!r}: there are {', '.join(tables)}")
         _derive_table(database, name, tables[name], of_table, readers)
     return with_full_text(database, schema, wanted)
+
+
+def _restore_defined_names(database: apsw.Connection, schema: Schema, wanted: Mapping[str, Any]) -> None:
+    """Give renamed tables and columns the names that a projection still uses, unless others have taken these."""
+    database.execute("PRAGMA legacy_alter_table = ON")
+    for name, definition in wanted.items():
+        current = next((table for table, column, former in schema.former_names if (column, former) == ("", name)), name)
+        if name in tables_of(database):
+            current = name
+        elif current in tables_of(database) and current not in wanted:
+            database.execute(
+                f"ALTER TABLE {name_of(current)} RENAME TO {_RENAMED}"
+            )  # the names may differ only in case
+            database.execute(f"ALTER TABLE {_RENAMED} RENAME TO {name_of(name)}")
+        else:
+            continue
+        used = {*(definition.get("columns") or ()), *(definition.get("where") or ())}
+        for table, column, former in schema.former_names:
+            columns = tables_of(database)[name].columns
+            if table == current and former in used and former not in columns and column in set(columns) - used:
+                database.execute(f"ALTER TABLE {name_of(name)} RENAME COLUMN {name_of(column)} TO {name_of(former)}")
 
 
 def _derive_table(

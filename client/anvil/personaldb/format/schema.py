@@ -64,6 +64,8 @@ class Schema:
     application_id: int
     references: tuple[tuple[str, str, str], ...] = field(default=(), compare=False)
     """Declared by users: a table, a column, and the table that it refers to, or "" for none. The file has no copy."""
+    former_names: tuple[tuple[str, str, str], ...] = field(default=(), compare=False)
+    """A table, a column or "" for the table itself, and a name that it had. The latest renames come first."""
 
     def document(self) -> bytes:
         fields = {
@@ -72,6 +74,7 @@ class Schema:
             "user_version": self.user_version,
             "application_id": self.application_id,
             **({"references": self.references} if self.references else {}),
+            **({"former_names": self.former_names} if self.former_names else {}),
         }
         return json.dumps(fields, ensure_ascii=False, separators=(",", ":")).encode()
 
@@ -84,8 +87,9 @@ def read_document(data: bytes) -> Schema:
             raise NotShareable(f"the schema has the format {fields['format']!r}; this version knows {FORMAT}")
         statements = tuple((str(kind), str(name), str(sql)) for kind, name, sql in fields["statements"])
         declared = tuple((str(name), str(column), str(parent)) for name, column, parent in fields.get("references", ()))
-        return Schema(statements, int(fields["user_version"]), int(fields["application_id"]), references=declared)
-    except (KeyError, TypeError, ValueError, RecursionError) as error:
+        formers = tuple((str(name), str(column), str(old)) for name, column, old in fields.get("former_names", ()))
+        return Schema(statements, int(fields["user_version"]), int(fields["application_id"]), declared, formers)
+    except (KeyError, TypeError, ValueError, OverflowError, RecursionError) as error:
         if isinstance(error, NotShareable):
             raise
         raise NotShareable(f"the schema cannot be read: {type(error).__name__}") from error

@@ -22,6 +22,8 @@ Tables = Mapping[str, Table]
 Result = TypeVar("Result")
 
 BUSY_MILLISECONDS: Final = 30_000
+ROW_ERRORS: Final = (apsw.ConstraintError, apsw.MismatchError, apsw.SQLError, apsw.TooBigError)
+"""What SQLite raises for a row that a table does not accept. An expression that fails on a value raises `SQLError`."""
 
 
 class Range(NamedTuple):
@@ -73,7 +75,15 @@ def opened(path: Path, *, agreed: Path | None = None) -> apsw.Connection:
 
 def compare_with(database: apsw.Connection, agreed: Path) -> None:
     """For `difference`."""
-    database.execute("ATTACH ? AS agreed", (f"file:{quote(str(agreed.absolute()))}?mode=ro",))
+    attach(database, "agreed", agreed)
+    attach_scratch(database)
+
+
+def attach(database: apsw.Connection, alias: str, path: Path, *, writable: bool = False) -> None:
+    database.execute(f"ATTACH ? AS {alias}", (f"file:{quote(str(path.absolute()))}?mode={'rw' if writable else 'ro'}",))
+
+
+def attach_scratch(database: apsw.Connection) -> None:
     database.execute("ATTACH ':memory:' AS scratch_new; ATTACH ':memory:' AS scratch_old")
 
 
@@ -206,10 +216,13 @@ def apply(database: apsw.Connection, tables: Tables, changeset: bytes) -> list[C
         left_out.append(_copied(change))
         return int(apsw.SQLITE_CHANGESET_OMIT)
 
-    if not (settling := _settling(tables)):
-        apsw.Changeset.apply(changeset, database, conflict=leave_out)
+    settling = _settling(tables)
+    try:
+        apsw.Changeset.apply(changeset, database, filter=lambda name: name not in settling, conflict=leave_out)
+    except ROW_ERRORS:  # SQLite has undone the whole changeset because of one row
+        left_out, settling = [], set(tables)
+    if not settling:
         return left_out
-    apsw.Changeset.apply(changeset, database, filter=lambda name: name not in settling, conflict=leave_out)
     others = [_copied(change) for change in apsw.Changeset.iter(changeset) if change.name in settling]
     return left_out + _apply_each(database, tables, others)
 
@@ -254,7 +267,7 @@ def fits(database: apsw.Connection, tables: Tables, changeset: bytes) -> bool:
         return not left_out
     try:
         apsw.Changeset.apply(changeset, database, conflict=lambda *_: int(apsw.SQLITE_CHANGESET_ABORT))
-    except apsw.AbortError:
+    except (apsw.AbortError, *ROW_ERRORS):
         return False
     return True
 
@@ -306,7 +319,7 @@ def put_row(database: apsw.Connection, name: str, table: Table, row: Row) -> boo
     query = f"INSERT OR ABORT INTO main.{name_of(name)} ({columns}) VALUES ({marks}) ON CONFLICT ({key}) DO {action}"
     try:
         database.execute(query, bound(row))
-    except apsw.ConstraintError:
+    except ROW_ERRORS:
         return False
     return True
 

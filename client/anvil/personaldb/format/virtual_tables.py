@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final, NamedTuple
 
 from anvil.personaldb.format.errors import NotShareable
+from anvil.personaldb.format.sql_text import split_list, tokenize, unquoted
 
 ROWID_NAMES: Final = frozenset(("rowid", "_rowid_", "oid", "docid"))
 
@@ -21,11 +21,6 @@ _TOKENIZERS: Final = {
     "fts5": ("unicode61", "ascii", "porter", "trigram"),
 }
 _STATELESS_MODULES: Final = ("fts5vocab", "fts4aux", "fts3tokenize")
-_TOKEN: Final = re.compile(
-    r"""--[^\n]*|/\*.*?(?:\*/|\Z)|\s+"""
-    r"""|((?:'[^']*'?)+|(?:"[^"]*"?)+|(?:`[^`]*`?)+|\[[^\]]*\]?|[\w$\x80-\U0010ffff]+|.)""",
-    re.DOTALL,
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,9 +89,9 @@ def parse_virtual_table(name: str, sql: str) -> VirtualTable:
     for first, *rest in filter(None, arguments):
         is_option = rest[:1] == ["="] and module != "fts3"
         if is_option or (module != "fts5" and first.lower() == "tokenize" and rest):
-            options[first.lower()] = " ".join(_unquoted(word) for word in rest if word != "=")
+            options[first.lower()] = " ".join(unquoted(word) for word in rest if word != "=")
         else:
-            columns.append(_unquoted(first))
+            columns.append(unquoted(first))
     _check_options(name, module, options)
     content = options.get("content")
     if not columns and content is None:
@@ -106,32 +101,32 @@ def parse_virtual_table(name: str, sql: str) -> VirtualTable:
 
 def copied_columns(table: VirtualTable, trigger_sql: str) -> Iterator[CopiedColumn]:
     """Yield the columns that a trigger inserts unchanged (as `new.COLUMN`) into a full-text table."""
-    tokens = _tokens(trigger_sql)
+    tokens = tokenize(trigger_sql)
     words = [token.lower() for token in tokens]
     if "on" not in words[:-3]:
         return
     place = words.index("on") + 1
-    source_table = _unquoted(tokens[place + 2 if tokens[place + 1] == "." else place])
+    source_table = unquoted(tokens[place + 2 if tokens[place + 1] == "." else place])
     for place, word in enumerate(words[:-3]):
-        if word != "into" or _unquoted(words[place + 1]) != table.name.lower():
+        if word != "into" or unquoted(words[place + 1]) != table.name.lower():
             continue
         targets, start = list(table.columns), place + 2
         if tokens[start] == "(":
-            names, start = _split(tokens, start + 1)
-            targets, start = [_unquoted("".join(name)) for name in names], start + 1
-        values, _ = _split(tokens, start + (2 if words[start : start + 1] == ["values"] else 1))
+            names, start = split_list(tokens, start + 1)
+            targets, start = [unquoted("".join(name)) for name in names], start + 1
+        values, _ = split_list(tokens, start + (2 if words[start : start + 1] == ["values"] else 1))
         for target, value in zip(targets, values, strict=False):
-            if len(value) == 3 and _unquoted(value[0]).lower() == "new" and value[1] == ".":
-                yield CopiedColumn(source_table, _unquoted(value[2]), target)
+            if len(value) == 3 and unquoted(value[0]).lower() == "new" and value[1] == ".":
+                yield CopiedColumn(source_table, unquoted(value[2]), target)
 
 
 def _module_and_arguments(name: str, sql: str) -> tuple[str, list[list[str]]]:
     """Also make sure that `sql` is one statement and creates the table `name`, since it may come from others."""
-    tokens = _tokens(sql)
-    if is_virtual(sql) and len(tokens) > 5 and _unquoted(tokens[3]) == name and tokens[4].lower() == "using":
-        arguments, end = _split(tokens, 7, ends=(")",))
+    tokens = tokenize(sql)
+    if is_virtual(sql) and len(tokens) > 5 and unquoted(tokens[3]) == name and tokens[4].lower() == "using":
+        arguments, end = split_list(tokens, 7, ends=(")",))
         if len(tokens) == 6 or (tokens[6] == "(" and end == len(tokens) - 1):
-            return _unquoted(tokens[5]).lower(), arguments
+            return unquoted(tokens[5]).lower(), arguments
     raise NotShareable(f"the virtual table {name!r} is not created by a single CREATE VIRTUAL TABLE statement")
 
 
@@ -146,7 +141,7 @@ def _check_options(name: str, module: str, options: dict[str, str]) -> None:
             f"the full-text table {name!r} compresses its text with the function {function!r}, which only its program "
             "has: create it without the options compress and uncompress"
         )
-    words = [_unquoted(token).lower() for token in _tokens(options.get("tokenize", ""))]
+    words = [unquoted(token).lower() for token in tokenize(options.get("tokenize", ""))]
     while module == "fts5" and words[:1] == ["porter"]:  # wraps the tokenizer that follows
         del words[0]
     if words and words[0] not in _TOKENIZERS[module]:
@@ -154,33 +149,3 @@ def _check_options(name: str, module: str, options: dict[str, str]) -> None:
             f"the full-text table {name!r} uses the tokenizer {words[0]!r}, which only its program has, so other "
             f"devices cannot rebuild its index: use one of {', '.join(_TOKENIZERS[module])}"
         )
-
-
-def _tokens(sql: str) -> list[str]:
-    return [token for token in _TOKEN.findall(sql) if token]
-
-
-def _split(
-    tokens: Sequence[str], start: int, ends: Sequence[str] = (")", ";", "from", "where")
-) -> tuple[list[list[str]], int]:
-    """Split a list at its commas. Return the items, and the position of the token that ends the list."""
-    items: list[list[str]] = [[]]
-    depth = 0
-    for place in range(start, len(tokens)):
-        token = tokens[place]
-        if not depth and token.lower() in ends:
-            return items, place
-        depth += {"(": 1, ")": -1}.get(token, 0)
-        if tokens[place] == "," and not depth:
-            items.append([])
-        else:
-            items[-1].append(token)
-    return items, len(tokens)
-
-
-def _unquoted(token: str) -> str:
-    if token[:1] == "[":
-        return token[1:-1]
-    if token[:1] in ("'", '"', "`"):
-        return token[1:-1].replace(token[0] * 2, token[0])
-    return token

@@ -1,0 +1,85 @@
+"""Turns the schema change of a live file into a migration, and tries it on the group's rows before it is sent."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Collection
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+
+import apsw
+
+from anvil.personaldb.engine.base_copy import BaseCopy, copy_rows
+from anvil.personaldb.engine.declarations import Declarations
+from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.evidence import AttachedFile, infer_fills
+from anvil.personaldb.engine.local_changes import require_keys
+from anvil.personaldb.engine.migration_plan import ORIGIN
+from anvil.personaldb.engine.renames import Hints, infer_lineage
+from anvil.personaldb.format.conversion import begin_migration, finish_migration, make_derived
+from anvil.personaldb.format.errors import NotShareable
+from anvil.personaldb.format.layout import layout_of
+from anvil.personaldb.format.lineage import by_name
+from anvil.personaldb.format.migration import Migration
+from anvil.personaldb.format.schema import Schema, read_schema, tables_of
+from anvil.personaldb.format.tables import attach, compare_with, difference, opened
+
+
+def prepare_migration(path: Path, agreed: BaseCopy, declarations: Declarations, max_change_bytes: int) -> Migration:
+    """Return the migration that turns the base copy into the live file. Raise `DeclarationNeededError`, `SyncError`.
+
+    It includes all unsent row changes, unless they exceed `max_change_bytes`: then they must follow separately.
+    """
+    with tempfile.TemporaryDirectory(dir=path.absolute().parent, prefix=f".{path.name}-") as folder:
+        trial_path = Path(folder) / "trial"
+        with closing(apsw.Connection(str(trial_path))) as trial:
+            trial.execute("PRAGMA synchronous = OFF")
+            copy_rows(trial, agreed)
+            with closing(opened(path)) as live:
+                attach(live, ORIGIN, agreed.path)
+                live.execute("BEGIN")  # the schema and the rows must be of one moment
+                migration = _infer(live, agreed.schema, declarations)
+                relaxed = begin_migration(trial, agreed.schema, migration)
+                compare_with(live, trial_path)
+                changes = difference(live, tables_of(live))
+            is_whole = len(changes) <= max_change_bytes
+            migration = replace(migration, changes=changes if is_whole else b"")
+            _try(trial, migration, relaxed, None if is_whole else len(changes))
+    return Migration(migration.schema) if _is_plain(agreed.schema, migration) else migration
+
+
+def _infer(live: apsw.Connection, former: Schema, declarations: Declarations) -> Migration:
+    schema = read_schema(live)
+    require_keys(live, tables_of(live))
+    old, new = AttachedFile(ORIGIN, layout_of(former)), AttachedFile("main", layout_of(schema))
+    declarations.check_names([old.layout, new.layout])
+    lineage = infer_lineage(live, old, new, declarations, Hints())
+    return Migration(schema, lineage, infer_fills(live, old, new, lineage))
+
+
+def _try(trial: apsw.Connection, migration: Migration, relaxed: Collection[str], omitted_bytes: int | None) -> None:
+    try:
+        trial.execute("BEGIN")
+        finish_migration(trial, migration, relaxed)
+        make_derived(trial, migration.schema)
+    except NotShareable as error:
+        remedy = "Correct or delete these rows in this file"
+        if omitted_bytes is not None:
+            remedy = (
+                f"The {omitted_bytes:,} bytes of changed rows are too many for one entry: change the rows under a "
+                "schema that allows their old values, sync, and add the constraint afterwards"
+            )
+        raise SyncError(f"the new schema was not sent, because others could not apply it: {error}. {remedy}") from error
+
+
+def _is_plain(former: Schema, migration: Migration) -> bool:
+    """Return whether the schema document alone has the same effect. Earlier releases can apply that."""
+    old, new = layout_of(former), layout_of(migration.schema)
+    lineage = by_name(old, new)
+    has_volatile_default = any(
+        column.has_volatile_default and name not in source.columns
+        for table, source in lineage.items()
+        for name, column in new[table].columns.items()
+    )
+    return migration.lineage == lineage and not (migration.fills or migration.changes or has_volatile_default)
