@@ -21,6 +21,7 @@ from dataplane.jobs.key_uses import NAME as KEY_USES
 from dataplane.metadata.database.tables import (
     BLOB,
     INDEX_DOCUMENT,
+    INDEX_PASSAGE,
     JOURNAL,
     JOURNAL_CURSOR,
     LEASE,
@@ -45,7 +46,8 @@ _LOG_LINE: Final = LogLineRow._meta.db_table
 _LEFT_OUT: Final = {
     GLOBAL_ALIAS: {*OF_THE_CLUSTER, "control_cacheentry", "control_lease", "control_task", "django_session"},
     REGIONAL_ALIAS: {
-        INDEX_DOCUMENT, INDEX_ENTRY, INDEX_RETRY, JOURNAL, JOURNAL_CURSOR, LEASE, _LOG_LINE, TRACE_WATCHER, TRACED,
+        INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE, INDEX_RETRY, JOURNAL, JOURNAL_CURSOR, LEASE, _LOG_LINE,
+        TRACE_WATCHER, TRACED,
     },
 }  # fmt: skip
 """What is only of that moment, or is made again from the rest."""

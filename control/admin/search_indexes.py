@@ -20,6 +20,7 @@ from dataplane.metadata.indexes.changed_keys import NAME as READER
 from dataplane.metadata.journal.horizon import SLACK
 from dataplane.metadata.models import (
     IndexDocumentRow,
+    IndexPassageRow,
     JournalCursorRow,
     JournalRow,
     TextIndexRow,
@@ -78,14 +79,15 @@ def _text_context(after: int) -> dict[str, Any]:
     return {
         "texts": [_text_line(row, buckets[row.bucket_id]) for row in rows[:PAGE_LENGTH] if row.bucket_id in buckets],
         "next_texts": rows[PAGE_LENGTH - 1].pk if len(rows) > PAGE_LENGTH else None,
-        "text_bytes": _bytes_of(IndexDocumentRow),
+        "text_bytes": _bytes_of(IndexDocumentRow) + _bytes_of(IndexPassageRow),
         "lag_seconds": _lag_seconds([row.bucket_id for row in rows]),
     }
 
 
 def _text_line(row: TextIndexRow, bucket: Bucket) -> TextLine:
-    documents = IndexDocumentRow.objects.filter(index_id=row.pk, generation=row.generation or row.building or 0)
-    state = "Being built" if not row.generation else "Being built again" if row.building else "Ready"
+    answering = row.active or row.generation
+    documents = IndexDocumentRow.objects.filter(index_id=row.pk, generation=answering or row.building or 0)
+    state = "Being built" if not answering else "Ready" if row.building in (None, answering) else "Being built again"
     return TextLine(
         bucket.name,
         bucket.tenant.name,
@@ -100,7 +102,7 @@ def _text_line(row: TextIndexRow, bucket: Bucket) -> TextLine:
 def documents_built(bucket: Bucket) -> str:
     """How many documents the index has that is being made for the bucket."""
     row = TextIndexRow.objects.filter(bucket_id=bucket.pk, building__isnull=False).first()
-    if row is None:
+    if row is None or row.building == row.active:
         return ""
     return _count(IndexDocumentRow.objects.filter(index_id=row.pk, generation=row.building or 0))
 
@@ -132,7 +134,7 @@ def _count(entries: QuerySet[Any]) -> str:
     return f"{found:,}" if found <= MOST_COUNTED else f"over {MOST_COUNTED:,}"
 
 
-def _bytes_of(model: type[IndexDocumentRow | VectorItemRow]) -> int:
+def _bytes_of(model: type[IndexDocumentRow | IndexPassageRow | VectorItemRow]) -> int:
     """With its indexes, of all buckets."""
     with connections[router.db_for_read(model)].cursor() as cursor:
         cursor.execute("SELECT pg_total_relation_size(%s::regclass)", [model._meta.db_table])

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from functools import cache
 from typing import Final, NamedTuple
 
@@ -77,10 +77,10 @@ def words(text: str) -> Iterator[Word]:
         yield Word(run[-1], position, alone=len(run) > 1)
 
 
-def vector(text: str, labels: Iterable[str]) -> str:
-    """`text` as PostgreSQL's tsvector. `labels` say where the document is; no word of a text is like them."""
+def vector(text: str) -> str:
+    """`text` as PostgreSQL's tsvector."""
     if text.isascii() and len(text) <= _SHORT:
-        return " ".join([*map(quoted, labels), _short_vector(text)]).rstrip()
+        return _short_vector(text)
     folded = fold(text)
     places: dict[str, list[str]] = {}
     size = 0
@@ -94,8 +94,7 @@ def vector(text: str, labels: Iterable[str]) -> str:
             size += 2
         if size > MAX_BYTES:
             break
-    lines = [f"'{word}':{','.join(found)}" for word, found in places.items()]
-    return " ".join([*map(quoted, labels), *lines])
+    return " ".join(f"'{word}':{','.join(found)}" for word, found in places.items())
 
 
 def _short_vector(text: str) -> str:
@@ -118,8 +117,3 @@ def _placed(text: str) -> Iterator[tuple[str, int]]:
     else:
         for found in words(text):
             yield found.text, found.position
-
-
-def quoted(label: str) -> str:
-    escaped = label.replace("\\", "\\\\").replace("'", "''")
-    return f"'{escaped}'"

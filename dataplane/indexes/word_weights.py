@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
+
+Term = TypeVar("Term")
 
 WEIGHTS: Final = (
     (0.002, 6.9), (0.005, 5.8), (0.0125, 4.8), (0.03, 3.9), (0.08, 3.0), (0.2, 2.1), (0.5, 1.1), (1.0, 0.35),
@@ -45,16 +47,16 @@ def groups_of(terms: Sequence[str], counts: Sequence[int], sampled: int) -> list
         found[_step_of(count, sampled)].append(term)
     groups = []
     for queries, (_, weight) in zip(found, WEIGHTS, strict=True):
-        query = any_of(queries)
+        query = _any_of(queries)
         groups.append(Group(query, weight * len({*_WORD.findall(query)})))  # PostgreSQL divides by their number
     return groups
 
 
-def telling(terms: Sequence[str], counts: Sequence[int], sampled: int, share: float) -> list[str]:
+def telling(terms: Sequence[Term], counts: Sequence[int], sampled: int, share: float) -> list[Term]:
     """The rarest terms: those that together find about this share of the documents, but at least one."""
-    kept: list[str] = []
+    kept: list[Term] = []
     without = 1.0
-    for count, term in sorted(zip(counts, terms, strict=True)):
+    for count, term in sorted(zip(counts, terms, strict=True), key=lambda each: each[0]):
         without *= 1 - count / sampled
         if kept and 1 - without > share:
             break
@@ -62,13 +64,13 @@ def telling(terms: Sequence[str], counts: Sequence[int], sampled: int, share: fl
     return kept
 
 
-def any_of(terms: Sequence[str]) -> str:
+def _any_of(terms: Sequence[str]) -> str:
     """As a tsquery."""
     return " | ".join(terms)
 
 
 def two_of(terms: Sequence[str]) -> str:
-    """The same, of documents with at least two of the terms."""
+    """Return a tsquery for documents with at least two of the terms."""
     half = len(terms) // 2
     parts = [part for part in (terms[:half], terms[half:]) if len(part) > 1]
-    return any_of([f"({any_of(terms[:half])}) & ({any_of(terms[half:])})", *map(two_of, parts)])
+    return _any_of([f"({_any_of(terms[:half])}) & ({_any_of(terms[half:])})", *map(two_of, parts)])

@@ -9,14 +9,12 @@ from typing import Final, Protocol
 
 from dataplane.contracts import ObjectVersion
 from dataplane.errors import DomainError, MetadataUnavailable
-from dataplane.indexes.analysis_v1 import vector
 from dataplane.indexes.file_kinds import HEAD_BYTES, FileKind, Promise, kind_of_file, kind_of_text, promise_of
 from dataplane.indexes.texts import MAX_BYTES, NoText, ObjectText, Reason, kind_of, text_of
-from dataplane.metadata.indexes.document_rows import UNREADABLE, Document
+from dataplane.metadata.indexes.document_rows import Document
 from dataplane.objects.reader import ObjectReader
 
-KEPT_CHARACTERS: Final = 64 * 1024
-"""Of a text, for snippets."""
+UNREADABLE: Final = "it cannot be read: "
 MAX_FILE_BYTES: Final = 64 << 20
 AT_ONCE: Final = 2
 SMALL_BYTES: Final = 4 * 1024
@@ -34,11 +32,6 @@ class TextsOfFiles(Protocol):
         ...
 
 
-def may_have_text(version: ObjectVersion) -> bool:
-    """Without a look into it."""
-    return promise_of(version.headers.content_type, version.key) is not Promise.OTHER
-
-
 class DocumentTexts:
     """`files`: None where the libraries for them are not installed."""
 
@@ -53,8 +46,8 @@ class DocumentTexts:
         texts = []
         for version, found in zip(versions, await self.each(versions), strict=True):
             text, reason, detail = "", Reason.BINARY, "it is not a text file or a document"
-            if found is not None and found.failure is not None:
-                detail = found.failure
+            if found is not None and found.detail is not None:
+                detail = found.detail
                 reason = Reason.UNREADABLE if detail.startswith(UNREADABLE) else Reason.UNSUPPORTED
             elif found is not None:
                 text, detail = found.body or "", ""
@@ -181,7 +174,7 @@ def _read(version: ObjectVersion, promise: Promise, data: bytes) -> Document | F
 
 
 def _document(version: ObjectVersion, text: str) -> Document:
-    return Document(version.key, version.last_modified, vector(text, ()), text[:KEPT_CHARACTERS])
+    return Document(version.key, version.last_modified, body=text)
 
 
 def _failed(version: ObjectVersion, error: NoText | DomainError) -> Document:
@@ -189,4 +182,4 @@ def _failed(version: ObjectVersion, error: NoText | DomainError) -> Document:
     if isinstance(error, MetadataUnavailable):
         raise error
     reason = str(error) if isinstance(error, NoText) else f"{UNREADABLE}{error}"
-    return Document(version.key, version.last_modified, failure=reason)
+    return Document(version.key, version.last_modified, reason=Reason.UNSUPPORTED, detail=reason)

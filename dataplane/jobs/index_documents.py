@@ -7,9 +7,11 @@ transaction with the place up to which the journal is read. Must not know: who s
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import time
 from collections import defaultdict
-from collections.abc import AsyncIterator, Coroutine, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Coroutine, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final, NamedTuple
 
@@ -17,8 +19,9 @@ from dataplane import metrics
 from dataplane.contracts import ObjectVersion
 from dataplane.extraction.files import file_texts
 from dataplane.indexes.filters import EVERYTHING
-from dataplane.indexes.texts import MAX_BYTES
-from dataplane.jobs.document_texts import DocumentTexts, may_have_text
+from dataplane.indexes.texts import ObjectText
+from dataplane.jobs.document_analysis import DocumentAnalysis
+from dataplane.jobs.document_texts import DocumentTexts
 from dataplane.jobs.embed_documents import changed_documents
 from dataplane.jobs.leased import LeaseKeeper
 from dataplane.leases.state import HeldLease
@@ -26,7 +29,10 @@ from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.indexes.changed_keys import NAME, ChangedKeys
 from dataplane.metadata.indexes.document_rows import Document, add_documents, write_documents
 from dataplane.metadata.indexes.entry_rows import Entry, add_entries, entries_of
+from dataplane.metadata.indexes.format_fence import FormatFence
 from dataplane.metadata.indexes.index_rows import IndexRows, TextIndex
+from dataplane.metadata.indexes.passage_rows import StoredPassage, put_passages
+from dataplane.metadata.indexes.stemmer import Stemmer
 from dataplane.metadata.listings.key_ranges import KeyRange
 from dataplane.metadata.listings.object_search import RowSearch
 from dataplane.metadata.tasks.lease_guard import write_under
@@ -37,11 +43,13 @@ from dataplane.search.word_store import DatabaseWords, WordStore
 from dataplane.tasks.registry import REST_SECONDS, PeriodicJob
 from dataplane.tasks.waiting import end
 
+LEASE: Final = "text-indexes-2"
+"""Not the name of the job: that lease keeps the indexers of older versions out (see `FormatFence`)."""
 EVERY_SECONDS: Final = 1.0
 AT_ONCE: Final = 256
 """Documents in one transaction: each costs a commit and a dozen statements, however many there are."""
 BYTES_AT_ONCE: Final = 8 << 20
-"""Of their contents, unless a single one has more."""
+"""Of the contents that a walk reads together with the rows of their objects."""
 WALKED_AT_ONCE: Final = 8 * AT_ONCE
 """Objects of a new index between two notes of the place."""
 WRITERS: Final = 2
@@ -54,10 +62,12 @@ REMAINS_AT_ONCE: Final = 5_000
 
 
 class Changes(NamedTuple):
-    """Of some keys of a bucket: documents as they are now, and keys that have nothing to search (any more)."""
+    """Of some keys in one generation: documents as they are now, and keys that have no object to index (any more)."""
 
-    documents: list[Document]
-    gone: list[str]
+    text_index: TextIndex
+    generation: int
+    documents: Sequence[Document]
+    gone: Sequence[str]
 
 
 class Walked(NamedTuple):
@@ -67,10 +77,6 @@ class Walked(NamedTuple):
     entries: Sequence[Entry]
     reached: str
     """With them it has all keys before this one."""
-
-
-Batch = Mapping[int, Changes]
-"""By bucket."""
 
 
 class IndexDocuments:
@@ -83,20 +89,35 @@ class IndexDocuments:
         self._has_run = False
         self._embeds = embeds
         self._texts = DocumentTexts(objects, file_texts())
+        self._analysis = DocumentAnalysis(Stemmer(pool), with_sequences=self._words.needs_sequences)
+        self._fence = FormatFence(pool)
         self._indexes = IndexRows(pool)
         self._journal = ChangedKeys(pool)
 
     def periodic_job(self, keeper: LeaseKeeper) -> PeriodicJob:
-        return keeper.periodic(NAME, self.run, EVERY_SECONDS, is_due=self._is_due, rest_seconds=REST_SECONDS)
+        job = keeper.periodic(LEASE, self.run, EVERY_SECONDS, is_due=self._is_due, rest_seconds=REST_SECONDS)
+        return replace(job, name=NAME)
 
     async def _is_due(self) -> bool:
         has_indexes, has_contents = await self._indexes.any()
         if not has_indexes:
             return has_contents
-        return not self._has_run or await self._indexes.unfinished() or await self._journal.are_there()
+        if not self._has_run or not await self._fence.is_fresh():
+            return True
+        return await self._indexes.unfinished() or await self._journal.are_there()
 
     async def run(self, lease: HeldLease) -> None:
         """Everything that had happened when it began, and new indexes to their end."""
+        if not await self._fence.take(lease):
+            return
+        tasks = [asyncio.create_task(self._run(lease)), asyncio.create_task(self._fence.keep())]
+        try:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            await done.pop()
+        finally:
+            await end(*tasks)
+
+    async def _run(self, lease: HeldLease) -> None:
         await self._indexes.remove_of_retired(lease)
         if await self._journal.were_lost():
             await self._journal.skip(lease, self._indexes.build_again)
@@ -122,14 +143,14 @@ class IndexDocuments:
 
     async def _follow(self, lease: HeldLease, indexes: Mapping[int, TextIndex]) -> bool:
         async for page, keys in self._journal.pages(list(indexes), limit=AT_ONCE):
-            last: Batch = {}
-            async for changes in self._batches(indexes, keys):
-                batch = await self._kept(indexes, changes)
-                # What comes before the last one is written early: done again, it would come to the same.
-                if last:
-                    await write_under(self._pool, lease, partial(self._write, indexes, last), what="text indexes")
-                last = batch
-            if not await self._journal.move(lease, page, partial(self._write, indexes, last)):
+            last: Sequence[Changes] = ()
+            async with contextlib.aclosing(self._changes(lease, indexes, keys)) as batches:
+                async for batch in batches:
+                    # What comes before the last one is written early: done again, it would come to the same.
+                    if last:
+                        await write_under(self._pool, lease, partial(self._write, last), what="text indexes")
+                    last = batch
+            if not await self._journal.move(lease, page, partial(self._write, last)):
                 return False
             metrics.INDEX_LAG_SECONDS.set(
                 0 if page.last.created is None else time.time() - page.last.created.timestamp()
@@ -172,7 +193,7 @@ class IndexDocuments:
         """To the new generation. At the end one transaction writes alone, so that the lease can be renewed after it."""
         (found, entries, reached), generation = walked, index.building
         assert generation is not None, "only what is being built is walked"
-        waiting = _portions([] if index.definition.fields_only else [each for each in found if may_have_text(each)])
+        waiting = _portions(() if index.definition.fields_only else found)
         await _side_by_side(*(self._build(lease, index, waiting) for _ in range(WRITERS)))
 
         async def conclude(connection: Connection) -> None:
@@ -189,60 +210,77 @@ class IndexDocuments:
             others = [Lookup(index.bucket_id, version.key) for version in versions if version.inline is None]
             found = await current_batch(self._pool, others) if others else ()
             there = [*small, *(version for version in found if version is not None and not version.delete_marker)]
-            documents = [document for document in await self._read(there) if document is not None]
-            kept = await self._words.write(index, index.building, documents, (), at_once=False)
-            add = partial(add_documents, index=index, generation=index.building, documents=kept)
-            await write_under(self._pool, lease, add, what="a text index")
+            async with contextlib.aclosing(self._read(there)) as batches:
+                async for texts in batches:
+                    documents = await self._analyse(lease, index, index.building, texts)
+                    kept = await self._words.write(index, index.building, documents, (), at_once=False)
+                    add = partial(add_documents, index=index, generation=index.building, documents=kept)
+                    await write_under(self._pool, lease, add, what="a text index")
 
-    async def _batches(
-        self, indexes: Mapping[int, TextIndex], keys: Mapping[int, Sequence[str]]
-    ) -> AsyncIterator[Batch]:
+    async def _changes(
+        self, lease: HeldLease, indexes: Mapping[int, TextIndex], keys: Mapping[int, Sequence[str]]
+    ) -> AsyncGenerator[list[Changes], None]:
         """What the objects of these keys are now, as much at a time as may be in memory."""
         wanted = [Lookup(bucket_id, key) for bucket_id, some in keys.items() for key in some]
         held = [each for each in wanted if indexes[each.bucket_id].definition.reads(each.key)]
         found = await current_batch(self._pool, held) if held else []
         there = [version for version in found if version is not None and not version.delete_marker]
-        batch: defaultdict[int, Changes] = defaultdict(lambda: Changes([], []))
-        for bucket_id, key in {(each.bucket_id, each.key) for each in wanted}.difference(
-            (each.bucket_id, each.key) for each in there
-        ):
-            batch[bucket_id].gone.append(key)
-        for versions in _portions(there):
-            for version, document in zip(versions, await self._read(versions), strict=True):
-                if document is None:
-                    batch[version.bucket_id].gone.append(version.key)
-                else:
-                    batch[version.bucket_id].documents.append(document)
-            yield batch
-            batch = defaultdict(lambda: Changes([], []))
-        if batch:
-            yield batch
+        present = {(each.bucket_id, each.key) for each in there}
+        gone = {bucket: [key for key in some if (bucket, key) not in present] for bucket, some in keys.items()}
+        async with contextlib.aclosing(self._read(there)) as batches:
+            async for texts in batches:
+                yield await self._kept(lease, indexes, texts, gone)
+                gone = {}
+        if gone:
+            yield await self._kept(lease, indexes, (), gone)
 
-    async def _kept(self, indexes: Mapping[int, TextIndex], batch: Batch) -> Batch:
+    async def _kept(
+        self,
+        lease: HeldLease,
+        indexes: Mapping[int, TextIndex],
+        texts: Sequence[ObjectText],
+        gone: Mapping[int, Sequence[str]],
+    ) -> list[Changes]:
         """What the database is to have, once the words are where searches look for them."""
-        kept = {}
-        for bucket_id, (documents, gone) in batch.items():
-            index, rest = indexes[bucket_id], documents
+        by_bucket: defaultdict[int, list[ObjectText]] = defaultdict(list)
+        for text in texts:
+            by_bucket[text.bucket_id].append(text)
+        kept = []
+        for bucket_id in sorted({*by_bucket, *(bucket_id for bucket_id, some in gone.items() if some)}):
+            index, removed = indexes[bucket_id], gone.get(bucket_id, ())
             for generation in index.generations:
-                rest = [*await self._words.write(index, generation, documents, gone, at_once=True)]
-            kept[bucket_id] = Changes(rest, gone)
+                documents = await self._analyse(lease, index, generation, by_bucket[bucket_id])
+                rest = await self._words.write(index, generation, documents, removed, at_once=True)
+                kept.append(Changes(index, generation, rest, removed))
         return kept
 
-    async def _read(self, versions: Sequence[ObjectVersion]) -> list[Document | None]:
-        documents = await self._texts.each(versions)
-        failed = [document.failure is not None for document in documents if document is not None]
-        metrics.INDEX_DOCUMENTS.labels("failed").inc(sum(failed))
-        metrics.INDEX_DOCUMENTS.labels("indexed").inc(len(failed) - sum(failed))
-        return documents
+    async def _read(self, versions: Sequence[ObjectVersion]) -> AsyncGenerator[list[ObjectText], None]:
+        async with contextlib.aclosing(self._texts.batches(versions)) as batches:
+            async for texts in batches:
+                failed = sum(not text.text and text.reason is not None and text.reason.is_failure for text in texts)
+                metrics.INDEX_DOCUMENTS.labels("failed").inc(failed)
+                metrics.INDEX_DOCUMENTS.labels("indexed").inc(len(texts) - failed)
+                yield texts
 
-    async def _write(self, indexes: Mapping[int, TextIndex], batch: Batch, connection: Connection) -> None:
-        for bucket_id, changes in batch.items():
-            index = indexes[bucket_id]
-            for generation in index.generations:
-                await write_documents(connection, index, generation, changes.documents, changes.gone)
-            if self._embeds and index.generation:  # a new one is gone through when it is complete
-                keys = [*(document.key for document in changes.documents), *changes.gone]
-                await enqueue(connection, changed_documents(index, keys))
+    async def _analyse(
+        self, lease: HeldLease, index: TextIndex, generation: int, texts: Sequence[ObjectText]
+    ) -> list[Document]:
+        """Return the documents in the format and language of the generation. Their passages are written by then."""
+        if generation == index.generation and index.format == 1:
+            return await self._analysis.documents_in_format_1(texts)
+
+        async def store(passages: Sequence[StoredPassage]) -> None:
+            put = partial(put_passages, index_id=index.id, generation=generation, passages=passages)
+            await write_under(self._pool, lease, put, what="a text index")
+
+        language = index.language if generation == index.generation else index.definition.language
+        return await self._analysis.documents(texts, language, store)
+
+    async def _write(self, batch: Sequence[Changes], connection: Connection) -> None:
+        for index, generation, documents, gone in batch:
+            await write_documents(connection, index, generation, documents, gone)
+            if self._embeds and generation == index.generation:  # a new one is gone through when it is complete
+                await enqueue(connection, changed_documents(index, [*(each.key for each in documents), *gone]))
 
 
 async def _side_by_side(*works: Coroutine[Any, Any, None]) -> None:
@@ -254,15 +292,5 @@ async def _side_by_side(*works: Coroutine[Any, Any, None]) -> None:
         await end(*tasks)
 
 
-def _portions(versions: Iterable[ObjectVersion]) -> Iterator[list[ObjectVersion]]:
-    some: list[ObjectVersion] = []
-    size = 0
-    for version in versions:
-        read = min(version.size, MAX_BYTES)
-        if some and (len(some) == AT_ONCE or size + read > BYTES_AT_ONCE):
-            yield some
-            some, size = [], 0
-        some.append(version)
-        size += read
-    if some:
-        yield some
+def _portions(versions: Sequence[ObjectVersion]) -> Iterator[Sequence[ObjectVersion]]:
+    return (versions[start : start + AT_ONCE] for start in range(0, len(versions), AT_ONCE))

@@ -12,7 +12,6 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from dataplane.contracts import BucketRecord, ObjectVersion
-from dataplane.metadata.indexes.document_rows import DocumentRows
 from dataplane.metadata.indexes.index_rows import TextIndex
 from dataplane.metadata.listings.object_search import RowSearch
 from dataplane.metadata.vectors.store import VectorStore
@@ -28,9 +27,6 @@ EACH: Final = 100
 """Hits of each ranking."""
 COMPARED: Final = (EACH, 1_000, 10_000)
 """Vectors that are looked at, the nearest first, until enough of their objects fit and can be read."""
-
-BEGINNING: Final = 1_000
-"""Characters of a document that was found by its vector, to make its snippet of."""
 
 
 class Near(NamedTuple):
@@ -59,8 +55,11 @@ class HybridSearch:
         best = [hits[key] for key in order[: query.limit]]
         if self.text_index is not None:
             without = [hit for hit in best if hit.key not in by_words.snippets]
-            bodies = await DocumentRows(self.vectors.pool).bodies(self.text_index, without)
-            by_words.snippets.update({key: query.text.snippet(body[:BEGINNING]) for key, body in bodies.items()})
+            reader_of_texts = self.searches.texts
+            terms = (await reader_of_texts.compile(self.text_index, query.text)).terms
+            texts = await reader_of_texts.of_hits(self.text_index, query.text, terms, without)
+            by_words.snippets.update(texts.snippets)
+            by_words.partial.update(texts.partial)
         return replace(
             by_words,
             hits=best,

@@ -49,3 +49,11 @@ def names_cut() -> Notice:
         "There are too many objects outside the text index to compare all their names. "
         'Narrow the prefix, or page through all names with `--names-only` ("names_only": true).',
     )
+
+
+def outdated_index(bucket: str) -> Notice:
+    return Notice(
+        "outdated-index",
+        "The text index is being rebuilt after an upgrade. Until then it matches words only as written, and misses "
+        f"phrases late in long documents. `anvil index show s3://{bucket}` says when it is ready.",
+    )

@@ -5,13 +5,13 @@ Words are made here, as for PostgreSQL, so any script is found in the same way: 
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, TypeAlias
 
 from dataplane.errors import InvalidArgument
-from dataplane.indexes.analysis_v1 import MAX_POSITION
+from dataplane.indexes.compiled_query import CompiledQuery, CompiledTerm
+from dataplane.indexes.lexemes import STEM_MARK
 from dataplane.metadata.indexes.document_labels import labels_of
 
 Clause: TypeAlias = dict[str, Any]
@@ -25,8 +25,6 @@ takes only some: which ones would tell of documents that the caller may not read
 
 MOST_OPEN_WORDS: Final = 400
 """Of all phrases that end with a beginning. Each of them is one of the 1,024 conditions that OpenSearch takes."""
-_GAP: Final = "_"
-"""No word of a text."""
 
 DEFINITION: Final = {
     "settings": {
@@ -61,10 +59,6 @@ DEFINITION: Final = {
 """The similarity is BM25 for texts of 500 words on average, but for the rarity of words, which would tell of documents
 that the caller may not read. That is learnt by a question of its own, and comes as the boost."""
 
-_LEXEME: Final = re.compile(r"'([^']+)':([\d,]+)")
-_TERM: Final = re.compile(r"(!?)\(('[^()]*)\)")
-_WORD: Final = re.compile(r"(?:<(\d+)> )?'([^']+)'(:\*)?")
-
 
 def label_of(index_id: int, generation: int) -> str:
     """Of all documents of the generation. Their keys begin with it, so a range of keys is one of a single index."""
@@ -84,49 +78,35 @@ def time_of(number: int) -> datetime:
     return _EPOCH + number * _MICROSECOND
 
 
-def text_of_vector(vector: str) -> str:
-    """The words of a tsvector in their order. Those that are not known to follow each other are kept apart."""
-    placed = [(int(place), word) for word, places in _LEXEME.findall(vector) for place in places.split(",")]
-    text: list[str] = []
-    before = 0
-    for place, word in sorted(placed):
-        if place != before + 1 or place == MAX_POSITION:
-            text.append(_GAP)
-        text.append(word)
-        before = place
-    return " ".join(text)
-
-
-def terms_of(condition: str) -> tuple[list[Clause], list[Clause]]:
-    """What a `TextQuery` looks for, and what must not occur. Raises `InvalidArgument`."""
-    found: tuple[list[Clause], list[Clause]] = ([], [])
-    for unwanted, phrase in _TERM.findall(condition):
-        found[bool(unwanted)].append(_clause(_WORD.findall(phrase)))
-    phrases = [each.get("match_phrase_prefix") for each in (*found[0], *found[1])]
-    text = " ".join(each["words"]["query"] for each in phrases if each)
-    if text.count(" ") >= MOST_OPEN_WORDS:
+def check_size(text: CompiledQuery) -> None:
+    """Raise `InvalidArgument` for a query with more conditions than OpenSearch takes."""
+    phrases = [_phrase(term) for term in (*text.terms, *text.excluded) if len(term.words) > 1 and term.words[-1].prefix]
+    if sum(map(len, phrases)) > MOST_OPEN_WORDS:
         reason = f"phrases that end with * can have {MOST_OPEN_WORDS} words in all; shorten them, or leave the * out"
-        raise InvalidArgument("text", f"{text[:32]}...", reason)
-    return found
+        raise InvalidArgument("text", f"{' '.join(phrases[0])[:32]}...", reason)
 
 
-def _clause(words: Sequence[tuple[str, str, str]]) -> Clause:
-    *_, (_, last, is_beginning) = words
-    if len(words) == 1:
-        return {"prefix" if is_beginning else "term": {"words": {"value": last}}}
+def clause_of(term: CompiledTerm, boost: float = 1.0) -> Clause:
+    last = term.words[-1]
+    if len(term.words) > 1:
+        kind = "match_phrase_prefix" if last.prefix else "match_phrase"
+        return {kind: {"words": {"query": " ".join(_phrase(term)), "boost": boost}}}
+    spellings = dict.fromkeys([last.text, *term.stems, *(f"{STEM_MARK}{stem}" for stem in term.stems)])
+    kind = "prefix" if last.prefix else "term"
+    return either([{kind: {"words": {"value": spelling, "boost": boost}}} for spelling in spellings])
+
+
+def either(clauses: list[Clause]) -> Clause:
+    return clauses[0] if len(clauses) == 1 else {"bool": {"should": clauses, "minimum_should_match": 1}}
+
+
+def _phrase(term: CompiledTerm) -> list[str]:
     phrase: list[str] = []
-    for distance, word, _ in words:
-        if distance == "2":  # behind the last pair of a run its last character stands alone
+    for word in term.words:
+        if word.offset > len(phrase):  # behind the last pair of a run its last character stands alone
             phrase.append(phrase[-1][-1])
-        phrase.append(word)
-    if is_beginning:
-        phrase[-1] = last[:LONGEST_BEGINNING]
-    return {"match_phrase_prefix" if is_beginning else "match_phrase": {"words": {"query": " ".join(phrase)}}}
-
-
-def boosted(clause: Clause, boost: float) -> Clause:
-    [(kind, fields)] = clause.items()
-    return {kind: {name: {**options, "boost": boost} for name, options in fields.items()}}
+        phrase.append(word.text[:LONGEST_BEGINNING] if word.prefix else word.text)
+    return phrase
 
 
 def joined(pieces: Iterable[bytes], most: int) -> Iterator[bytes]:

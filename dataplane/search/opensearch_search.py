@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from dataplane.errors import IndexNotReady
-from dataplane.indexes.text_query import TextQuery
+from dataplane.indexes.compiled_query import CompiledQuery, CompiledTerm
 from dataplane.indexes.word_weights import SHOWN, telling, weight_of
 from dataplane.metadata.database.replica import Reads
 from dataplane.metadata.indexes.document_labels import FOREIGN
@@ -22,10 +22,11 @@ from dataplane.search.opensearch_client import OpenSearch, OpenSearchFailed
 from dataplane.search.opensearch_documents import (
     Clause,
     begun_mark,
-    boosted,
+    check_size,
+    clause_of,
+    either,
     label_of,
     number_of,
-    terms_of,
     time_of,
 )
 
@@ -40,14 +41,18 @@ SAMPLED: Final = 100_000
 
 
 class OpenSearchSearch:
-    def __init__(self, cluster: OpenSearch, reads: Reads, index: TextIndex, text: TextQuery, bounds: Bounds) -> None:
-        self.text = text
+    def __init__(
+        self, cluster: OpenSearch, reads: Reads, index: TextIndex, text: CompiledQuery, bounds: Bounds
+    ) -> None:
+        check_size(text)
+        self._text = text
+        self.shown = text.terms
         self._cluster = cluster
         self._reads = reads
         self._index = index
         self._bounds = bounds
         self._label = label_of(index.id, index.generation)
-        self._wanted, self._unwanted = terms_of(text.condition)
+        self._weights: dict[CompiledTerm, float] = {}
 
     async def among_readable(self, ranges: Ranges) -> Matches:
         """Raises `IndexNotReady`."""
@@ -60,7 +65,7 @@ class OpenSearchSearch:
         if not ranges:
             return Matches([], cut=False)
         where = self._where(ranges)
-        if len(self._wanted) > 1:
+        if len(self._text.terms) > 1:
             await self._weigh(where)
         found = await self._best(where, self._bounds.ranked)
         return Matches(found, len(found) >= self._bounds.ranked or len(ranges) > MOST_RANGES)
@@ -88,20 +93,21 @@ class OpenSearchSearch:
         return {"filter": conditions, "must_not": [] if mark else [{"term": {"labels": f"{self._label}{FOREIGN}"}}]}
 
     async def _weigh(self, where: Mapping[str, list[Clause]]) -> None:
-        terms = {str(place): {"filter": term} for place, term in enumerate(self._wanted)}
-        counted = {"all": {"filter": {"match_all": {}}}, **terms}
+        terms = self._text.terms
+        filters = {str(place): {"filter": clause_of(term)} for place, term in enumerate(terms)}
+        counted = {"all": {"filter": {"match_all": {}}}, **filters}
         asked = {"size": 0, "terminate_after": SAMPLED, "query": {"bool": where}, "aggs": counted}
         found = (await self._search(asked))["aggregations"]
         sampled, *counts = (found[name]["doc_count"] for name in counted)
-        self._wanted = [
-            boosted(term, weight_of(count, sampled)) for term, count in zip(self._wanted, counts, strict=True)
-        ]
-        if self.text.any_of and sampled:
-            self.text = self.text.showing(telling(self.text.any_of, counts, sampled, SHOWN))
+        counts = [sampled if term.is_stop_word else count for term, count in zip(terms, counts, strict=True)]
+        self._weights = {term: weight_of(count, sampled) for term, count in zip(terms, counts, strict=True)}
+        if self._text.any_word and sampled:
+            self.shown = tuple(telling(terms, counts, sampled, SHOWN))
 
     async def _best(self, where: Mapping[str, list[Clause]], limit: int) -> list[Match]:
-        words = {"should": self._wanted, "minimum_should_match": 1 if self.text.any_of else len(self._wanted)}
-        query = {**where, "must": [{"bool": words}], "must_not": [*where["must_not"], *self._unwanted]}
+        groups = self._text.required
+        wanted = [either([clause_of(term, self._weights.get(term, 1.0)) for term in group]) for group in groups]
+        query = {**where, "must": wanted, "must_not": [*where["must_not"], *map(clause_of, self._text.excluded)]}
         order = [{"_score": "desc"}, {"key": "asc"}]
         asked = {"size": limit, "query": {"bool": query}, "sort": order, "_source": ["key", "written"]}
         return [self._match(hit) for hit in (await self._search(asked))["hits"]["hits"]]

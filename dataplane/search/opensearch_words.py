@@ -13,8 +13,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
+from dataplane.indexes.compiled_query import CompiledQuery
 from dataplane.indexes.filters import EVERYTHING, Filter
-from dataplane.indexes.text_query import TextQuery
 from dataplane.metadata.database.arrays import TextArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.replica import Reads
@@ -23,7 +23,7 @@ from dataplane.metadata.indexes.document_search import Bounds
 from dataplane.metadata.indexes.index_rows import IndexRows, TextIndex
 from dataplane.metadata.indexes.words_elsewhere import ELSEWHERE, clock
 from dataplane.search.opensearch_client import OpenSearch
-from dataplane.search.opensearch_documents import DEFINITION, begun_mark, joined, label_of, number_of, text_of_vector
+from dataplane.search.opensearch_documents import DEFINITION, begun_mark, joined, label_of, number_of
 from dataplane.search.opensearch_search import WINDOW, OpenSearchSearch
 
 BULK_BYTES: Final = 16 << 20
@@ -33,6 +33,8 @@ REMOVED_AT_ONCE: Final = 10_000
 
 class OpenSearchWords:
     """One per process."""
+
+    needs_sequences = True
 
     def __init__(self, pool: MetadataPool, cluster: OpenSearch) -> None:
         self._pool = pool
@@ -65,7 +67,7 @@ class OpenSearchWords:
         parts = joined(self._changes(label_of(index.id, generation), documents, gone, marks), BULK_BYTES)
         while (part := await asyncio.to_thread(next, parts, None)) is not None:
             await self._cluster.bulk(part, at_once=at_once)
-        return [replace(document, words="", marks=ELSEWHERE) for document in documents]
+        return [replace(document, words="", sequence="", marks=ELSEWHERE) for document in documents]
 
     async def complete(self) -> None:
         await self._cluster.refresh()
@@ -78,7 +80,7 @@ class OpenSearchWords:
                 pass
 
     def search(
-        self, reads: Reads, index: TextIndex, text: TextQuery, bounds: Bounds, *, wanted: Filter, suffix: str
+        self, reads: Reads, index: TextIndex, text: CompiledQuery, bounds: Bounds, *, wanted: Filter, suffix: str
     ) -> OpenSearchSearch:
         # Which objects fit is asked of the database, afterwards.
         ranked = bounds.ranked if wanted == EVERYTHING and not suffix else WINDOW
@@ -93,7 +95,7 @@ class OpenSearchWords:
                 "key": f"{label}/{document.key}",
                 "written": number_of(document.written),
                 "labels": [label, *(f"{label}{mark}" for mark in marks.get(document.key, ""))],
-                "words": text_of_vector(document.words),
+                "words": document.sequence,
             }
             yield self._lines(_id(label, document.key), source)
         for key in gone:

@@ -6,27 +6,29 @@ Without a text a page ends where it is full, at the last object, or when the bou
 
 from __future__ import annotations
 
-import asyncio
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from dataplane.contracts import BucketRecord, ObjectVersion
 from dataplane.errors import IndexNotReady, InvalidArgument, NoTextIndex
-from dataplane.indexes.filters import EVERYTHING
 from dataplane.indexes.object_fields import described
 from dataplane.indexes.text_query import TextQuery
+from dataplane.indexes.texts import Reason
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.replica import Reads
 from dataplane.metadata.indexes.document_labels import FOREIGN, WITH_ACL
-from dataplane.metadata.indexes.document_rows import DocumentRows
 from dataplane.metadata.indexes.document_search import BOUNDS, Bounds, Match, order_of
 from dataplane.metadata.indexes.index_rows import IndexRows, TextIndex
 from dataplane.metadata.indexes.ordered_search import Order, OrderedSearch
 from dataplane.metadata.listings.key_ranges import common, without
 from dataplane.metadata.listings.object_search import RowSearch
+from dataplane.search import notices
 from dataplane.search.facets import COUNTED, facets_document
 from dataplane.search.fence import Fence
+from dataplane.search.hit_texts import HitTexts, TextReader
+from dataplane.search.index_report import LISTED, Report, Reporter
 from dataplane.search.names import names_of
 from dataplane.search.notices import Notice
 from dataplane.search.page_token import PageTokens
@@ -34,9 +36,8 @@ from dataplane.search.query import Query
 from dataplane.search.walks import MayRead, Reader, Walk
 from dataplane.search.word_store import DatabaseWords, WordSearch, WordStore
 
-FAILURES: Final = 100
-FAILURES_AT_ONCE: Final = 500
-"""Are looked at, of which the caller may perhaps read few."""
+_RANKING: Final = re.compile(r"[a-z]+\|")
+"""Precedes the place of a ranked hit and names the language: ranks of different analyses cannot be compared."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,12 +55,16 @@ class Page:
     names_only: bool = False
     """Whether the text was searched in names only, not in contents."""
     notices: Sequence[Notice] = ()
+    partial: dict[str, str] = field(default_factory=dict)
+    """By key, for hits whose text is indexed only in part: what is missing."""
 
     def document(self) -> dict[str, Any]:
         hits = [described(version, with_tags=self.with_tags) for version in self.hits]
         for hit in hits:
             if hit["key"] in self.snippets:
                 hit["snippet"] = self.snippets[hit["key"]]
+            if hit["key"] in self.partial:
+                hit["partial"] = self.partial[hit["key"]]
         page: dict[str, Any] = {"hits": hits, "next_token": self.next_token, "incomplete": self.incomplete}
         if self.names_only:
             page["names_only"] = True
@@ -84,7 +89,7 @@ class Searches:
         self._words = words or DatabaseWords(pool)
         self.indexes = IndexRows(pool)
         self.fence = Fence(pool)
-        self._documents = DocumentRows(pool)
+        self.texts = TextReader(pool)
         self._tokens = PageTokens(secret)
         self._bounds = bounds
 
@@ -120,25 +125,35 @@ class Searches:
         """Return a page whose `next_token` is still the unsigned place."""
         index = await self.indexes.of_bucket(bucket.id)
         names = names_of(self._reads, bucket, index, query, listed=walk.reader.listed, place=place)
-        snippets: dict[str, str] = {}
+        texts = HitTexts({}, {})
         matches: list[Match] = []
         cut = False
-        if not names.only:
+        said: list[Notice] = []
+        if names.only:
+            found = await names.walk(walk, matches, place)
+        else:
             index = await self._ready_index(bucket, query)
+            place = _place_in(index, place)
             bounds = self._bounds._replace(ranked=COUNTED) if query.facets else self._bounds
-            search = self._words.search(self._reads, index, text, bounds, wanted=query.filter, suffix=query.suffix)
+            compiled = await self.texts.compile(index, text)
+            search = self._words.search(self._reads, index, compiled, bounds, wanted=query.filter, suffix=query.suffix)
             matches, cut = await _matches(search, walk.reader)
-        found = await names.walk(walk, matches, place)
-        if matches and index is not None:
-            snippets = await asyncio.to_thread(_snippets, search.text, await self._documents.bodies(index, found.hits))
+            found = await names.walk(walk, matches, place)
+            if _is_ranked(found.place):
+                found = found._replace(place=f"{_ranking(index)}{found.place}")
+            texts = await self.texts.of_hits(index, text, search.shown, found.hits)
+            if index.format == 1:
+                cut, said = True, [notices.outdated_index(bucket.name)]
         facets = None
         if query.facets and not query.token:
             counted = await names.walk(replace(walk, limit=COUNTED + 1), matches, "")
             complete = counted.place is None and not counted.incomplete and not cut
             facets = facets_document(counted.hits, query.facets, complete=complete)
         incomplete = found.incomplete or (cut and found.place is None)
-        notices = names.notices(found)
-        return Page(found.hits, found.place, incomplete, walk.with_tags, snippets, facets, names.only, notices)
+        said += names.notices(found)
+        return Page(
+            found.hits, found.place, incomplete, walk.with_tags, texts.snippets, facets, names.only, said, texts.partial
+        )
 
     async def index(self, bucket: BucketRecord) -> TextIndex:
         """Raises `NoTextIndex`."""
@@ -155,20 +170,15 @@ class Searches:
         return index
 
     async def failures(self, index: TextIndex, may_read: MayRead) -> dict[str, str]:
-        """The first documents of the index that have no words, and why; those that the caller may read."""
-        rows = RowSearch(self._reads, index.bucket_id, EVERYTHING)
-        found: dict[str, str] = {}
-        last = ""
-        for _ in range(0, self._bounds.judged, FAILURES_AT_ONCE):
-            failed = await self._documents.failed(index, after=last, limit=FAILURES_AT_ONCE)
-            there = [*(await rows.among({each.key: each.written for each in failed})).values()]
-            allowed = await may_read(there, False) if there else ()
-            readable = {version.key for version, allows in zip(there, allowed, strict=True) if allows}
-            found |= {each.key: each.failure or "" for each in failed if each.key in readable}
-            if len(failed) < FAILURES_AT_ONCE or len(found) >= FAILURES:
-                break
-            last = failed[-1].key
-        return dict([*found.items()][:FAILURES])
+        """Return the first readable files whose text a search may miss, and why, by key."""
+        files, _ = await Reporter(self._reads, index, may_read, self._bounds.judged).files(None, "", LISTED)
+        return {note.key: note.detail for note in files}
+
+    async def report(
+        self, index: TextIndex, may_read: MayRead, *, reason: Reason | None = None, after: str = "", limit: int = LISTED
+    ) -> Report:
+        """Return a page of the readable files with this reason, or by default with any reason that is a failure."""
+        return await Reporter(self._reads, index, may_read, self._bounds.judged).report(reason, after, limit)
 
     async def _ready_index(self, bucket: BucketRecord, query: Query) -> TextIndex:
         is_fresh = query.fresh or query.after is not None
@@ -196,8 +206,21 @@ async def _matches(search: WordSearch, reader: Reader) -> tuple[list[Match], boo
     return sorted(found.values(), key=lambda match: order_of(match.place)), any(part.cut for part in parts)
 
 
-def _snippets(text: TextQuery, bodies: dict[str, str]) -> dict[str, str]:
-    return {key: text.snippet(body) for key, body in bodies.items()}
+def _ranking(index: TextIndex) -> str:
+    return "" if index.format == 1 else f"{index.language}|"
+
+
+def _is_ranked(place: str | None) -> bool:
+    return bool(place and place[0].isdigit())
+
+
+def _place_in(index: TextIndex, place: str) -> str:
+    """Return the place without its ranking. Raises `InvalidArgument` if the index now ranks in another way."""
+    ranking = match[0] if (match := _RANKING.match(place)) else ""
+    place = place.removeprefix(ranking)
+    if _is_ranked(place) and ranking != _ranking(index):
+        raise InvalidArgument("token", "...", "the index has been rebuilt since the last page; begin without a token")
+    return place
 
 
 def _order(index: TextIndex, name: str, *, descending: bool) -> Order:

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Protocol
 
+from dataplane.indexes.compiled_query import CompiledQuery, CompiledTerm
 from dataplane.indexes.filters import Filter
-from dataplane.indexes.text_query import TextQuery
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.replica import Reads
 from dataplane.metadata.indexes.any_word_search import AnyWordSearch
@@ -24,8 +24,8 @@ from dataplane.metadata.listings.key_ranges import Ranges
 class WordSearch(Protocol):
     """Of one text in one index. `among_readable` is asked first."""
 
-    text: TextQuery
-    """With the words that snippets are to show."""
+    shown: tuple[CompiledTerm, ...]
+    """The terms that snippets are to show."""
 
     async def among_readable(self, ranges: Ranges) -> Matches:
         """Within keys that the caller may read, but for objects of other owners."""
@@ -37,6 +37,9 @@ class WordSearch(Protocol):
 
 
 class WordStore(Protocol):
+    needs_sequences: bool
+    """Whether `write` reads the `sequence` of a document instead of its `words`."""
+
     async def begin(self, indexes: Sequence[TextIndex]) -> Collection[int]:
         """Comes before all that is written. The ids of indexes whose words are not here: they must be built anew."""
         ...
@@ -60,12 +63,14 @@ class WordStore(Protocol):
         ...
 
     def search(
-        self, reads: Reads, index: TextIndex, text: TextQuery, bounds: Bounds, *, wanted: Filter, suffix: str
+        self, reads: Reads, index: TextIndex, text: CompiledQuery, bounds: Bounds, *, wanted: Filter, suffix: str
     ) -> WordSearch: ...
 
 
 class DatabaseWords:
     """They lie in the rows of the documents, and come and go with them."""
+
+    needs_sequences = False
 
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
@@ -89,7 +94,7 @@ class DatabaseWords:
     async def remove_remains(self) -> None: ...
 
     def search(
-        self, reads: Reads, index: TextIndex, text: TextQuery, bounds: Bounds, *, wanted: Filter, suffix: str
+        self, reads: Reads, index: TextIndex, text: CompiledQuery, bounds: Bounds, *, wanted: Filter, suffix: str
     ) -> WordSearch:
-        kind = AnyWordSearch if text.any_of else DocumentSearch
+        kind = AnyWordSearch if text.any_word else DocumentSearch
         return kind(reads, index, text, bounds, wanted=wanted, suffix=suffix)

@@ -11,6 +11,7 @@ from control.services.repair.healing_tally import NAME as HEALING_TALLY
 from control.services.repair.repair_rate import NAME as REPAIR_RATE
 from control.services.topology.held_shards import NAME as HELD_SHARDS
 from dataplane.jobs.cleanup.lifecycle import NAME as LIFECYCLE
+from dataplane.jobs.index_documents import LEASE as INDEXER
 from dataplane.jobs.key_uses import NAME as SERVER_KEY
 from dataplane.jobs.redundancy.move_shards import MOVES
 from dataplane.jobs.replication import NAME as REPLICATION
@@ -71,6 +72,7 @@ LEASES: Final = (
         (TEXT_INDEXES, VECTORS),
         "[text indexes](../operate/search.md#words); graphs of large [vector indexes](../operate/vectors.md)",
     ),
+    ((INDEXER,), "builds text indexes; its holder also keeps `text-indexes`, so that older versions do not index"),
     (("personaldb-projections",), "[projections](../operate/personaldb.md) of shared files"),
     ((SERVER_KEY,), "warns long before the server key was used too often"),
     (

@@ -21,6 +21,8 @@ from typing import Final
 
 import psycopg
 
+from dataplane.jobs.index_documents import LEASE
+from dataplane.metadata.indexes.changed_keys import NAME
 from tests.faults.crash_rounds import Report, store_paths
 from tests.faults.crash_targets import TARGETS, Target
 from tests.faults.mortal_node import MortalNode
@@ -33,8 +35,6 @@ from tests.support.text_search import wait_for_index, wait_until_fresh
 from tests.support.waiting import wait_until
 
 OPTIONS: Final = {"LIFECYCLE_DAY_SECONDS": "2"}
-BUILDER: Final = "text-indexes"
-"""Its lease, and its place in the journal."""
 LOSING: Final = 0.2
 """Of all rounds."""
 
@@ -69,7 +69,7 @@ class SearchRounds(MortalNode):
         chance = random.Random(f"{self._seed}/{number}")
         load = SearchLoad(self._app, f"{self._seed}/{number}", writers=self._writers)
         pause = threading.Event()
-        lease = take_lease(self._regional_url(), BUILDER) if loses else None
+        lease = take_lease(self._regional_url(), LEASE) if loses else None
         load.start()
         try:
             for target in targets:
@@ -89,8 +89,8 @@ class SearchRounds(MortalNode):
     def _lose_changes(self) -> None:
         """As if the builder had stood still for longer than the journal is kept."""
         with psycopg.connect(self._regional_url()) as connection:
-            connection.execute(LOSE_CHANGES, {"name": BUILDER})
-            connection.execute("UPDATE lease SET expires = now() WHERE name = %s", [BUILDER])
+            connection.execute(LOSE_CHANGES, {"name": NAME})
+            connection.execute("UPDATE lease SET expires = now() WHERE name = %s", [LEASE])
 
     def _contradictions(self) -> list[str]:
         self._settle()

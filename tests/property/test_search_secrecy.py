@@ -10,15 +10,14 @@ import random
 from collections.abc import AsyncIterator, Iterator, Sequence
 from typing import Any
 
-import psycopg
 import pytest
 
 from dataplane.access.policy.scope import KeyScope
 from dataplane.contracts import BucketRecord, ObjectAttributes, ObjectVersion
-from dataplane.indexes.analysis_v1 import vector
+from dataplane.indexes import lexemes, passages
 from dataplane.indexes.definition import IndexDefinition
 from dataplane.indexes.field_values import FieldKind
-from dataplane.metadata.indexes.document_rows import Document, write_documents
+from dataplane.jobs.index_documents import LEASE, IndexDocuments
 from dataplane.metadata.indexes.document_search import Bounds
 from dataplane.metadata.listings.key_ranges import KeyRange, Ranges, united, without
 from dataplane.metadata.store import MetadataStore
@@ -28,7 +27,8 @@ from dataplane.search.query import parse_query
 from dataplane.search.searches import Searches
 from dataplane.search.walks import Reader
 from dataplane.search.word_store import DatabaseWords, WordStore
-from tests.support.metadata import make_bucket, make_inline
+from tests.support.indexed_bucket import InlineObjects
+from tests.support.metadata import make_bucket, make_inline, take_lease
 from tests.support.postgres import Databases
 from tests.support.programs.open_search import CREDENTIALS, open_search
 
@@ -43,6 +43,17 @@ async def store(module_databases: Databases) -> AsyncIterator[MetadataStore]:
     await store.open()
     yield store
     await store.close()
+
+
+@pytest.fixture(autouse=True)
+def small_passages(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Some texts then have several passages, and some of their words do not fit into the vocabulary."""
+    monkeypatch.setattr(passages, "MAX_WORDS", passages.OVERLAP + 10)
+    monkeypatch.setattr(lexemes, "VOCABULARY_BYTES", 40)
+
+
+def some_text(chance: random.Random) -> str:
+    return f" {'and ' * chance.choice((0, 0, 80))}".join(chance.choices(WORDS, k=2))
 
 
 def some_places(chance: random.Random) -> Ranges:
@@ -83,9 +94,9 @@ async def test_what_may_not_be_read_leaves_no_trace(
     async def may_read(versions: Sequence[ObjectVersion], _with_tags: bool) -> list[bool]:
         return [version.key in readable for version in versions]
 
-    texts = {key: " ".join(chance.choices(WORDS, k=2)) for key in keys}
+    texts = {key: some_text(chance) for key in keys}
     others = {
-        key: text if key in readable else " ".join(chance.choices(WORDS, k=2))
+        key: text if key in readable else some_text(chance)
         for key, text in texts.items()
         if holds(listed, key) or chance.random() < 0.5
     }
@@ -102,12 +113,15 @@ async def test_what_may_not_be_read_leaves_no_trace(
         for query in (
             question,
             {"text": word, "facets": ["first"]},
+            {"text": f'"and {word}" OR wind -late'},
             {"filter": {"first": word}, "facets": ["first"]},
             ordered,
         ):
             one, other = [await _pages(searches, each, {**query, "limit": limit}, reader) for each in buckets]
             assert one == other
             assert all(hit["key"] in readable and holds(listed, hit["key"]) for page in one for hit in page["hits"])
+    for bucket in buckets:
+        await searches.indexes.remove(bucket.id)
 
 
 async def _fill(
@@ -119,22 +133,11 @@ async def _fill(
     *,
     words: WordStore,
 ) -> None:
-    documents = []
     for key, text in texts.items():
         attributes = ObjectAttributes(user_metadata={"first": text.split()[0]}, **rights[key])
-        await store.put(bucket, make_inline(bucket, key, b"", attributes, etag="e"))
-        version = await store.lookup(bucket, key)
-        assert version is not None
-        documents.append(Document(key, version.last_modified, vector(text, ()), text))
-    searches = Searches(store.pool, "secret")
-    await searches.indexes.put(bucket, IndexDefinition(fields={"first": FieldKind.TEXT}))
-    index = await searches.index(bucket)
-    await words.begin(())
-    await words.start(index)
-    kept = await words.write(index, 1, documents, (), at_once=True)
-    await store.pool.transaction(lambda connection: write_documents(connection, index, 1, kept, ()), what="a test")
-    with psycopg.connect(url, autocommit=True) as connection:
-        connection.execute("UPDATE text_index SET generation = 1, building = NULL WHERE id = %s", [index.id])
+        await store.put(bucket, make_inline(bucket, key, text.encode(), attributes, etag="e"))
+    await Searches(store.pool, "secret").indexes.put(bucket, IndexDefinition(fields={"first": FieldKind.TEXT}))
+    await IndexDocuments(store.pool, InlineObjects(), words).run(take_lease(url, LEASE))  # type: ignore[arg-type]
 
 
 async def _pages(

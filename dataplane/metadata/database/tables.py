@@ -14,6 +14,7 @@ from dataplane.metadata.models import (
     BucketStateRow,
     BucketUsageRow,
     IndexDocumentRow,
+    IndexPassageRow,
     JournalCursorRow,
     JournalRow,
     LeaseRow,
@@ -68,6 +69,7 @@ BLOB = BlobRow._meta.db_table
 BUCKET_STATE = BucketStateRow._meta.db_table
 BUCKET_USAGE = BucketUsageRow._meta.db_table
 INDEX_DOCUMENT = IndexDocumentRow._meta.db_table
+INDEX_PASSAGE = IndexPassageRow._meta.db_table
 JOURNAL = JournalRow._meta.db_table
 JOURNAL_CURSOR = JournalCursorRow._meta.db_table
 JOURNAL_SEQUENCE = f"{JOURNAL}_id_seq"

@@ -9,10 +9,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from dataplane.indexes.word_weights import SHOWN, WEIGHTS, any_of, groups_of, telling, two_of
+from dataplane.indexes.compiled_query import CompiledTerm
+from dataplane.indexes.word_weights import SHOWN, WEIGHTS, groups_of, telling, two_of
 from dataplane.metadata.database.arrays import TextArray
 from dataplane.metadata.database.tables import statement
-from dataplane.metadata.indexes.document_search import COUNT, NEWEST, DocumentSearch, Match, Matches, RankedBy
+from dataplane.metadata.indexes.document_search import COUNT, NEWEST, UNPACKED, DocumentSearch, Match, Matches, rank_by
+from dataplane.metadata.indexes.word_filter import WordFilter
 from dataplane.metadata.listings.key_ranges import Ranges
 
 ENOUGH: Final = 100
@@ -20,15 +22,11 @@ ENOUGH: Final = 100
 LONGER: Final = 0.4
 """How much it counts against a document that it has more words: 0 not at all, 1 as many times as it has more."""
 
-_UNPACKED: Final = "setweight(words, 'D')"
-"""Changes nothing, but the words of a document are unpacked once, not for each question about them."""
-_WEIGHED: Final = " + ".join(
-    f"%(weight{place})s::float8 * ts_rank(words, %(group{place})s::text::tsquery)" for place in range(len(WEIGHTS))
-)
+_WEIGHED: Final = " + ".join(f"%(weight{place})s::float8 * {rank_by(f'group{place}')}" for place in range(len(WEIGHTS)))
 
 HAVING = statement(
     f"""
-    WITH newest AS MATERIALIZED (SELECT {_UNPACKED} AS words FROM ({NEWEST} LIMIT %(sampled)s::bigint) found),
+    WITH newest AS MATERIALIZED (SELECT {UNPACKED} AS words FROM ({NEWEST} LIMIT %(sampled)s::bigint) found),
     asked AS MATERIALIZED (
         SELECT %(readable)s::text::tsquery && term::tsquery AS query, place
         FROM unnest(%(terms)s::text[]) WITH ORDINALITY AS t (term, place)
@@ -41,21 +39,24 @@ HAVING = statement(
 
 
 class AnyWordSearch(DocumentSearch):
-    """Of a text with `any_of`. `among_readable` must be asked first: `to_judge` goes by what it has learnt."""
+    """Of a text with `any_word`. `among_readable` must be asked first: `to_judge` goes by what it has learnt."""
 
-    ranked_by = RankedBy(f"({_WEIGHED}) / power(length(words), {LONGER}::float8)", _UNPACKED)
+    rank = f"({_WEIGHED}) / power(length(words), {LONGER}::float8)"
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
-        self._weigh([0] * len(self.text.any_of), 0)
+        self._weigh([int(term.is_stop_word) for term in self._text.terms], 1)
 
     async def among_readable(self, ranges: Ranges) -> Matches:
-        terms, bounds = self.text.any_of, self._bounds
+        terms, bounds = self._text.terms, self._bounds
         where = self._where(ranges)
-        having = await self._read(HAVING, {**where, "terms": TextArray(terms)}) if ranges else []
+        queries = TextArray([term.exact for term in terms])
+        having = await self._read(HAVING, {**where, "terms": queries}) if ranges else []
         if not having:
             return Matches([], cut=False)
-        counts, sampled = [count for count, _ in having], having[0][1]
+        sampled = having[0][1]
+        # Words such as "what" are rare in some collections, but say nothing about the question.
+        counts = [sampled if term.is_stop_word else count for term, (count, _) in zip(terms, having, strict=True)]
         self._weigh(counts, sampled)
         [(documents,)] = await self._read(COUNT, where)
         kept = telling(terms, counts, sampled, bounds.ranked / max(1, documents))
@@ -63,20 +64,23 @@ class AnyWordSearch(DocumentSearch):
         is_large = documents >= bounds.judged
         is_common = is_large and min(counts) >= bounds.common
         if is_large and len(kept) > 1:
-            found = await self._having(two_of(kept), ranges)
+            self._find(kept)
+            self._words.candidates += f" & ({two_of([term.anywhere for term in kept])})"
+            found = await self._having(ranges)
+        self._find(kept)
         if len(found) < ENOUGH:
-            found |= await self._having(any_of(kept), ranges, of_newest=is_common)
-        self._find(any_of(kept))
-        self.text = self.text.showing(telling(terms, counts, sampled, SHOWN))
+            found |= await self._having(ranges, of_newest=is_common)
+        self.shown = tuple(telling(terms, counts, sampled, SHOWN))
         return Matches([*found.values()], is_common or len(found) >= bounds.ranked or len(kept) < len(terms))
 
-    async def _having(self, words: str, ranges: Ranges, *, of_newest: bool = False) -> dict[str, Match]:
-        self._find(words)
+    async def _having(self, ranges: Ranges, *, of_newest: bool = False) -> dict[str, Match]:
         return {match.key: match for match in await self._best(self._where(ranges), of_newest=of_newest)}
 
-    def _find(self, words: str) -> None:
-        self.text = replace(self.text, condition=f"({words}){self.text.without}")
+    def _find(self, terms: Sequence[CompiledTerm]) -> None:
+        self._words = WordFilter(self._index, replace(self._text, required=(tuple(terms),)))
 
     def _weigh(self, counts: Sequence[int], sampled: int) -> None:
-        for place, group in enumerate(groups_of(self.text.any_of, counts, sampled)):
+        # Two words with the same stem count once.
+        ranked = dict(zip((term.ranked for term in self._text.terms), counts, strict=True))
+        for place, group in enumerate(groups_of([*ranked], [*ranked.values()], sampled)):
             self._parameters |= {f"group{place}": group.query, f"weight{place}": group.weight}

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from dataplane.indexes.analysis_v1 import quoted
+from dataplane.indexes.lexemes import quoted
 from dataplane.metadata.listings.key_ranges import KeyRange, Ranges
 
 LABELLED_FOLDERS: Final = 3
@@ -22,10 +22,12 @@ FOREIGN: Final = "!"
 """Who may read it in the bucket may perhaps not read this one."""
 WITH_ACL: Final = "+"
 """Others may perhaps read it too."""
+LONG: Final = "*"
+"""The document has passages."""
 
 
 def labels_of(index_id: int, generation: int, key: str, marks: str = "") -> Iterator[str]:
-    """`marks`: `FOREIGN` and `WITH_ACL`, as they hold."""
+    """`marks`: those of the marks above that hold."""
     label = f"§{index_id}.{generation}"
     yield label
     for mark in marks:

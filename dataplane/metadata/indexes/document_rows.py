@@ -5,24 +5,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Final
+from typing import Any
 
-from dataplane.contracts import ObjectVersion
-from dataplane.indexes.analysis_v1 import quoted
-from dataplane.metadata.database.arrays import TextArray, TimeArray
-from dataplane.metadata.database.pool import Connection, MetadataPool
+from dataplane.indexes.lexemes import quoted
+from dataplane.indexes.texts import Reason
+from dataplane.metadata.database.arrays import BoolArray, Int8Array, TextArray, TimeArray
+from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import INDEX_DOCUMENT, OBJECT_VERSION, statement
 from dataplane.metadata.indexes.document_labels import FOREIGN, WITH_ACL, labels_of
 from dataplane.metadata.indexes.entry_rows import write_entries
 from dataplane.metadata.indexes.index_rows import TextIndex
+from dataplane.metadata.indexes.passage_rows import UNSYNCED, trim_passages
 from dataplane.metadata.indexes.retry_rows import note_tries
-
-UNREADABLE: Final = "it cannot be read: "
-"""Failures that begin so are the store's, not the document's: another try may mend them."""
-
-UNSYNCED = statement("SELECT set_config('synchronous_commit', 'off', true)")
-"""A crash of the database may take the newest documents with it, and the place up to which they were built: they are
-built again from there. So no document waits for the disk."""
 
 REMOVE = statement(
     f"""
@@ -33,14 +27,19 @@ REMOVE = statement(
 
 PUT = statement(
     f"""
-    INSERT INTO {INDEX_DOCUMENT} (index_id, generation, key, written, words, body, failure)
-    SELECT %(index_id)s::bigint, %(generation)s::bigint, key, written, (labels || ' ' || words)::tsvector, body, failure
+    INSERT INTO {INDEX_DOCUMENT} (
+        index_id, generation, key, written, words, body, failure, reason, detail, passages, has_overflow
+    )
+    SELECT %(index_id)s::bigint, %(generation)s::bigint, key, written, (labels || ' ' || words)::tsvector, body,
+        failure, reason, detail, passages, has_overflow
     FROM unnest(
         %(keys)s::text[], %(written)s::timestamptz[], %(labels)s::text[], %(words)s::text[], %(bodies)s::text[],
-        %(failures)s::text[]
-    ) AS n (key, written, labels, words, body, failure)
+        %(failures)s::text[], %(reasons)s::text[], %(details)s::text[], %(passages)s::bigint[], %(overflows)s::bool[]
+    ) AS n (key, written, labels, words, body, failure, reason, detail, passages, has_overflow)
     ON CONFLICT (index_id, generation, key) DO UPDATE SET
-        written = excluded.written, words = excluded.words, body = excluded.body, failure = excluded.failure
+        written = excluded.written, words = excluded.words, body = excluded.body, failure = excluded.failure,
+        reason = excluded.reason, detail = excluded.detail, passages = excluded.passages,
+        has_overflow = excluded.has_overflow
     """
 )
 
@@ -57,34 +56,29 @@ MARKED = statement(
 )
 """Objects that have a say themselves in who may read them."""
 
-BODIES = statement(
-    f"""
-    SELECT key, written, body FROM {INDEX_DOCUMENT}
-    WHERE index_id = %(index_id)s::bigint AND generation = %(generation)s::bigint AND key = ANY (%(keys)s::text[])
-    """
-)
-
-FAILED = statement(
-    f"""
-    SELECT key, written, failure FROM {INDEX_DOCUMENT}
-    WHERE index_id = %(index_id)s::bigint AND generation = %(generation)s::bigint AND failure IS NOT NULL
-        AND key > %(after)s::text
-    ORDER BY key LIMIT %(limit)s::bigint
-    """
-)
-
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """What an index keeps of an object: its words or why it has none."""
+    """What one generation of an index keeps of an object, apart from its passages."""
 
     key: str
     written: datetime
     words: str = ""
+    """A tsvector."""
     body: str | None = None
-    failure: str | None = None
+    reason: Reason | None = None
+    detail: str | None = None
     marks: str = ""
     """Of `document_labels`, which its object does not say."""
+    passages: int = 0
+    has_overflow: bool = False
+    sequence: str = ""
+    """Its words in order and then its stems, for a search engine outside the database."""
+
+    @property
+    def failure(self) -> str | None:
+        """Why a search may miss some of its text."""
+        return self.detail if self.reason is not None and self.reason.is_failure else None
 
 
 async def write_documents(
@@ -97,6 +91,7 @@ async def write_documents(
         if generation == index.generations[-1]:
             await note_tries(connection, index, {}, gone)
         await connection.execute(REMOVE, {"index_id": index.id, "generation": generation, "keys": TextArray(gone)})
+        await trim_passages(connection, index.id, generation, dict.fromkeys(gone, 0))
 
 
 async def add_documents(
@@ -107,7 +102,7 @@ async def add_documents(
         return
     await connection.execute(UNSYNCED)
     if generation == index.generations[-1]:
-        failed = {each.key: each.written for each in documents if (each.failure or "").startswith(UNREADABLE)}
+        failed = {each.key: each.written for each in documents if each.reason is Reason.UNREADABLE}
         await note_tries(connection, index, failed, [each.key for each in documents if each.key not in failed])
     keys = TextArray([each.key for each in documents])
     found = await connection.execute(MARKED, {"bucket_id": index.bucket_id, "owner": index.owner, "keys": keys})
@@ -127,8 +122,13 @@ async def add_documents(
             "words": TextArray([each.words for each in documents]),
             "bodies": TextArray([each.body for each in documents]),
             "failures": TextArray([each.failure for each in documents]),
+            "reasons": TextArray([each.reason for each in documents]),
+            "details": TextArray([each.detail for each in documents]),
+            "passages": Int8Array([each.passages for each in documents]),
+            "overflows": BoolArray([each.has_overflow for each in documents]),
         },
     )
+    await trim_passages(connection, index.id, generation, {each.key: each.passages for each in documents})
 
 
 def marks_of(index: TextIndex, rows: Sequence[Sequence[Any]]) -> dict[str, str]:
@@ -137,28 +137,3 @@ def marks_of(index: TextIndex, rows: Sequence[Sequence[Any]]) -> dict[str, str]:
         key: f"{FOREIGN if is_foreign and index.owner else ''}{WITH_ACL if has_acl else ''}"
         for key, is_foreign, has_acl in rows
     }
-
-
-class DocumentRows:
-    def __init__(self, pool: MetadataPool) -> None:
-        self._pool = pool
-
-    async def bodies(self, index: TextIndex, hits: Sequence[ObjectVersion]) -> dict[str, str]:
-        parameters = {
-            "index_id": index.id,
-            "generation": index.generation,
-            "keys": TextArray([hit.key for hit in hits]),
-        }
-        same = {(hit.key, hit.last_modified) for hit in hits}  # of another version nobody knows who may read it
-        return {
-            key: body or ""
-            for key, written, body in await self._pool.read(BODIES, parameters)
-            if (key, written) in same
-        }
-
-    async def failed(self, index: TextIndex, *, after: str, limit: int) -> list[Document]:
-        """Those without words, by their keys."""
-        generation = index.generation or index.building
-        parameters = {"index_id": index.id, "generation": generation, "after": after, "limit": limit}
-        rows = await self._pool.read(FAILED, parameters)
-        return [Document(key, written, failure=failure) for key, written, failure in rows]

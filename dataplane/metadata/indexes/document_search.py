@@ -11,12 +11,13 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
+from dataplane.indexes.compiled_query import CompiledQuery
 from dataplane.indexes.filters import EVERYTHING, Filter
-from dataplane.indexes.text_query import TextQuery
 from dataplane.metadata.database.replica import Reads
 from dataplane.metadata.database.tables import INDEX_DOCUMENT, OBJECT_VERSION, Statement, statement
 from dataplane.metadata.indexes.document_labels import FOREIGN, mark_query, places_query
 from dataplane.metadata.indexes.index_rows import TextIndex
+from dataplane.metadata.indexes.word_filter import OF_GENERATION, OVERFLOW_KEYS, WordFilter, tsquery
 from dataplane.metadata.listings.key_ranges import ALL_KEYS, Ranges
 from dataplane.metadata.listings.object_filters import FilterSql
 from dataplane.metadata.listings.range_sql import IN_RANGES, range_parameters
@@ -40,43 +41,58 @@ class Bounds(NamedTuple):
 
 BOUNDS: Final = Bounds()
 
-_OF_INDEX: Final = "index_id = %(index_id)s::bigint AND generation = %(generation)s::bigint"
+_COLUMNS: Final = "key, written, words, passages, has_overflow"
 NEWEST: Final = f"""
-    SELECT key, written, words FROM {INDEX_DOCUMENT}
-    WHERE {_OF_INDEX} AND {IN_RANGES}
+    SELECT {_COLUMNS} FROM {INDEX_DOCUMENT}
+    WHERE {OF_GENERATION} AND {IN_RANGES}
         AND (%(marked)s::text = '' OR ts_match_vq(words, %(marked)s::text::tsquery))
     ORDER BY written DESC, key
     """
 
-
-class RankedBy(NamedTuple):
-    """SQL: how well a document fits, by its `words`."""
-
-    rank: str
-    words: str = "words"
+UNPACKED: Final = "setweight(words, 'D', '{}'::text[])"
+"""Changes nothing, but the words of a document are unpacked once, not for each question about them."""
 
 
-ALL_WORDS: Final = RankedBy("ts_rank(words, %(text)s::text::tsquery, 1)")
+def rank_by(parameter: str, normalization: int = 0) -> str:
+    """Return SQL for the rank by a tsquery. A stem counts as much as a word, and the key twice as much as the text."""
+    return f"ts_rank('{{0.1, 0.1, 0.2, 0.2}}'::float4[], words, {tsquery(parameter)}, {normalization})"
 
 
-def best_statement(fits: str, *, of_newest: bool, ranked_by: RankedBy = ALL_WORDS) -> Statement:
-    """`fits`: a condition on the object of the document `d`."""
-    # The labels of places are in `wanted` too, so one index of the database finds and narrows at once. The function,
-    # unlike the operator, cannot use that index: documents are read from the newest on, until enough fit.
-    found = (
-        f"({NEWEST} LIMIT %(judged)s::bigint) d WHERE ts_match_vq(words, %(wanted)s::text::tsquery)"
-        if of_newest
-        else f"{INDEX_DOCUMENT} d WHERE words @@ %(wanted)s::text::tsquery AND {IN_RANGES}"
+ALL_WORDS: Final = f"{rank_by('text', 1)} + {rank_by('lexemes', 1)}"
+"""PostgreSQL ranks a conjunction by how close its words are, and a disjunction by how often they occur."""
+
+# The function, unlike the operator, cannot use the index: documents are read from the newest on, until enough fit.
+_NEWEST_CANDIDATES: Final = f"""
+    ({NEWEST} LIMIT %(judged)s::bigint) d
+    WHERE (
+        ts_match_vq(words, {tsquery("wanted")})
+        OR (has_overflow AND key IN ({OVERFLOW_KEYS}) AND ts_match_vq(words, {tsquery("scope")}))
     )
+    """
+# The labels of places are in `wanted` too, so one index of the database finds and narrows at once.
+_ALL_CANDIDATES: Final = f"""
+    (
+        SELECT {_COLUMNS} FROM {INDEX_DOCUMENT} WHERE words @@ %(wanted)s::text::tsquery
+        UNION ALL
+        SELECT found.* FROM ({OVERFLOW_KEYS}) o JOIN LATERAL (
+            SELECT {_COLUMNS} FROM {INDEX_DOCUMENT} WHERE {OF_GENERATION} AND key = o.key LIMIT 1
+        ) found ON ts_match_vq(words, {tsquery("scope")}) AND NOT ts_match_vq(words, {tsquery("wanted")})
+    ) d
+    WHERE {IN_RANGES}
+    """
+
+
+def best_statement(fits: str, *, of_newest: bool, rank: str = ALL_WORDS) -> Statement:
+    """`fits`: a condition on the document `d`. `rank`: how well it fits, by its `words`."""
     return statement(
         f"""
         SELECT rank::text, key, written FROM (
-            SELECT key, written, {ranked_by.rank} AS rank FROM (
-                SELECT key, written, {ranked_by.words} AS words FROM (
-                    SELECT key, written, words FROM {found} AND {fits}
+            SELECT key, written, {rank} AS rank FROM (
+                SELECT key, written, {UNPACKED} AS words FROM (
+                    SELECT key, written, words FROM {_NEWEST_CANDIDATES if of_newest else _ALL_CANDIDATES} AND {fits}
                     ORDER BY written DESC, key LIMIT %(ranked)s::bigint
                 ) newest OFFSET 0
-            ) found
+            ) found OFFSET 0
         ) compared
         ORDER BY compared.rank DESC, key
         """
@@ -86,7 +102,7 @@ def best_statement(fits: str, *, of_newest: bool, ranked_by: RankedBy = ALL_WORD
 SAMPLE = statement(
     f"""
     SELECT count(*) FROM ({NEWEST} LIMIT %(sampled)s::bigint) newest
-    WHERE ts_match_vq(words, %(anywhere)s::text::tsquery)
+    WHERE ts_match_vq(words, {tsquery("anywhere")})
     """
 )
 
@@ -95,7 +111,8 @@ COUNT = statement(
     SELECT count(*) FROM (
         SELECT FROM unnest(%(starts)s::text[], %(stops)s::text[]) AS r (start, stop)
         JOIN LATERAL (
-            SELECT FROM {INDEX_DOCUMENT} WHERE {_OF_INDEX} AND key >= start AND key < stop LIMIT %(judged)s::bigint
+            SELECT FROM {INDEX_DOCUMENT}
+            WHERE {OF_GENERATION} AND key >= start AND key < stop LIMIT %(judged)s::bigint
         ) found ON true
         LIMIT %(judged)s::bigint
     ) counted
@@ -138,13 +155,13 @@ class Matches(NamedTuple):
 class DocumentSearch:
     """In one index: documents with a text, whose objects fit `wanted` and `suffix`. Raises `InvalidArgument`."""
 
-    ranked_by = ALL_WORDS
+    rank = ALL_WORDS
 
     def __init__(
         self,
         reads: Reads,
         index: TextIndex,
-        text: TextQuery,
+        text: CompiledQuery,
         bounds: Bounds,
         *,
         wanted: Filter = EVERYTHING,
@@ -152,8 +169,9 @@ class DocumentSearch:
     ) -> None:
         self._reads = reads
         self._index = index
-        self.text = text
-        """With the words that snippets are to show."""
+        self._text = text
+        self.shown = text.terms
+        self._words = WordFilter(index, text)
         self._bounds = bounds
         self._parameters: dict[str, Any] = {"index_id": index.id, "generation": index.generation}
         self._fits = "true"
@@ -197,7 +215,7 @@ class DocumentSearch:
         return Matches(await self._best(where, of_newest=is_cut), is_cut)
 
     async def _best(self, where: Mapping[str, Any], *, of_newest: bool) -> list[Match]:
-        query = best_statement(self._fits, of_newest=of_newest, ranked_by=self.ranked_by)
+        query = best_statement(f"{self._fits} AND {self._words.condition}", of_newest=of_newest, rank=self.rank)
         return [Match(*row) for row in await self._read(query, where)]
 
     async def _are_many(self, where: Mapping[str, Any]) -> bool:
@@ -218,9 +236,12 @@ class DocumentSearch:
         places = places_query(self._index.id, self._index.generation, ranges)
         return {
             **self._parameters,
-            "wanted": f"{places} & {condition} & {self.text.condition}",
-            "anywhere": f"{condition} & {self.text.anywhere}",
-            "text": self.text.condition,
+            **self._words.parameters,
+            "scope": f"{places} & {condition}",
+            "wanted": f"{places} & {condition} & {self._words.candidates}",
+            "anywhere": f"{condition} & {self._text.anywhere}",
+            "text": self._text.exact,
+            "lexemes": self._text.any_lexeme,
             "readable": condition,
             "marked": "",
             **self._bounds._asdict(),

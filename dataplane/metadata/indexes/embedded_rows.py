@@ -31,7 +31,7 @@ AFTER = statement(
 
 TEXTS = statement(
     f"""
-    SELECT key, written, left(body, %(characters)s::int), failure FROM {INDEX_DOCUMENT} d
+    SELECT key, written, left(body, %(characters)s::int), nullif(failure, detail) FROM {INDEX_DOCUMENT} d
     WHERE {_OF_INDEX} AND key = ANY (%(keys)s::text[]) AND body IS NOT NULL
     """
 )
@@ -39,7 +39,7 @@ TEXTS = statement(
 # Its words can be searched all the same. The next change of the document takes the reason away.
 SAY_WHY = statement(
     f"""
-    UPDATE {INDEX_DOCUMENT} d SET failure = %(failure)s::text
+    UPDATE {INDEX_DOCUMENT} d SET failure = nullif(concat_ws('; ', detail, %(failure)s::text), '')
     WHERE {_OF_INDEX} AND key = %(key)s::text AND written = %(written)s::timestamptz
     """
 )

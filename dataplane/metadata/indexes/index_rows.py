@@ -6,32 +6,51 @@ import json
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from dataplane.contracts import BucketRecord
 from dataplane.indexes.definition import IndexDefinition, parse_definition
+from dataplane.indexes.languages import NO_LANGUAGE
 from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import Connection, MetadataPool
-from dataplane.metadata.database.tables import BUCKET_STATE, INDEX_DOCUMENT, TEXT_INDEX, Statement, columns, statement
+from dataplane.metadata.database.tables import (
+    BUCKET_STATE,
+    INDEX_DOCUMENT,
+    INDEX_PASSAGE,
+    TEXT_INDEX,
+    Statement,
+    columns,
+    statement,
+)
 from dataplane.metadata.indexes.entry_rows import INDEX_ENTRY
+from dataplane.metadata.indexes.format_fence import IS_FENCED
 from dataplane.metadata.indexes.retry_rows import FORGET_TRIES
 from dataplane.metadata.models import TextIndexRow
 from dataplane.metadata.tasks.lease_guard import Lease, write_under
 
-_FIELDS: Final = (
-    "id",
-    "bucket_id",
-    "created",
-    "definition",
-    "generation",
-    "building",
-    "reached",
-    "owner",
-    "fields",
-    "fields_since",
-    "whole_since",
-)
-_SELECTED: Final = columns(TextIndexRow, *_FIELDS)
+FORMAT: Final = 2
+"""The format of new generations. Format 1 has the first analysis, no stems and no passages."""
+
+
+class _Row(NamedTuple):
+    id: int
+    bucket_id: int
+    created: datetime
+    definition: dict[str, Any]
+    generation: int
+    building: int | None
+    owner: str
+    fields: list[tuple[str, str]]
+    fields_since: int
+    whole_since: int
+    active: int
+    progress: str
+    progress_generation: int
+    language: str
+    active_language: str
+
+
+_SELECTED: Final = f"{IS_FENCED}, {columns(TextIndexRow, *_Row._fields)}"
 
 OF_BUCKET = statement(f"SELECT {_SELECTED} FROM {TEXT_INDEX} WHERE bucket_id = %(bucket_id)s::bigint")
 
@@ -41,10 +60,11 @@ ANY = statement(
     f"""
     SELECT EXISTS (SELECT FROM {TEXT_INDEX}),
         EXISTS (SELECT FROM {INDEX_DOCUMENT}) OR EXISTS (SELECT FROM {INDEX_ENTRY})
+            OR EXISTS (SELECT FROM {INDEX_PASSAGE})
     """
 )
 
-UNFINISHED = statement(f"SELECT EXISTS (SELECT FROM {TEXT_INDEX} WHERE building IS NOT NULL)")
+UNFINISHED = statement(f"SELECT EXISTS (SELECT FROM {TEXT_INDEX} WHERE building IS DISTINCT FROM active)")
 
 _FIELDS_ONLY: Final = {"fields": "only"}
 """In the stored definition. Versions that know nothing of it refuse any other new member, and overlook this one."""
@@ -52,14 +72,19 @@ _FIELDS_ONLY: Final = {"fields": "only"}
 # What is there goes on answering searches until the new generation is complete, unless it lacks the words.
 PUT = statement(
     f"""
-    INSERT INTO {TEXT_INDEX} AS t (bucket_id, owner, definition, fields, fields_since, building)
-    VALUES (%(bucket_id)s::bigint, %(owner)s::text, %(definition)s::text::jsonb, %(fields)s::text::jsonb, 1, 1)
+    INSERT INTO {TEXT_INDEX} AS t (bucket_id, owner, definition, fields, language, fields_since, building)
+    VALUES (
+        %(bucket_id)s::bigint, %(owner)s::text, %(definition)s::text::jsonb, %(fields)s::text::jsonb,
+        %(language)s::text, 1, 1
+    )
     ON CONFLICT (bucket_id) DO UPDATE SET
         owner = excluded.owner, definition = excluded.definition, fields = excluded.fields,
+        language = excluded.language,
         fields_since = CASE WHEN t.fields = excluded.fields THEN t.fields_since
             ELSE greatest(t.generation, t.building) + 1 END,
         generation = CASE WHEN t.definition ? 'fields' AND NOT excluded.definition ? 'fields' THEN 0
             ELSE t.generation END,
+        active = CASE WHEN t.definition ? 'fields' AND NOT excluded.definition ? 'fields' THEN 0 ELSE t.active END,
         building = greatest(t.generation, t.building) + 1, reached = ''
     """
 )
@@ -88,7 +113,7 @@ BUILD_AGAIN = statement(
 # What answered searches cannot do so any more.
 BEGIN_ANEW = statement(
     f"""
-    UPDATE {TEXT_INDEX} SET building = greatest(generation, building) + 1, generation = 0, reached = ''
+    UPDATE {TEXT_INDEX} SET building = greatest(generation, building) + 1, generation = 0, active = 0, reached = ''
     WHERE id = ANY (%(ids)s::bigint[])
     """
 )
@@ -96,14 +121,14 @@ BEGIN_ANEW = statement(
 # Only while it is the same generation: a client may have asked for another one meanwhile.
 REACH = statement(
     f"""
-    UPDATE {TEXT_INDEX} SET reached = %(reached)s::text
+    UPDATE {TEXT_INDEX} SET progress = %(reached)s::text, progress_generation = building
     WHERE id = %(index_id)s::bigint AND building = %(generation)s::bigint
     """
 )
 
 COMPLETE = statement(
     f"""
-    UPDATE {TEXT_INDEX} SET generation = building, building = NULL, reached = ''
+    UPDATE {TEXT_INDEX} SET active = building, active_language = %(language)s::text, generation = 0
     WHERE id = %(index_id)s::bigint AND building = %(generation)s::bigint
     """
 )
@@ -123,7 +148,8 @@ def _remains(table: str) -> Statement:
             ) next
         )
         SELECT index_id, generation FROM found WHERE NOT EXISTS (
-            SELECT FROM {TEXT_INDEX} t WHERE t.id = found.index_id AND found.generation IN (t.generation, t.building)
+            SELECT FROM {TEXT_INDEX} t
+            WHERE t.id = found.index_id AND found.generation IN (t.generation, t.active, t.building)
         )
         """
     )
@@ -141,7 +167,7 @@ def _remove_remains(table: str) -> Statement:
     )
 
 
-REMAINS: Final = [(_remains(table), _remove_remains(table)) for table in (INDEX_DOCUMENT, INDEX_ENTRY)]
+REMAINS: Final = [(_remains(table), _remove_remains(table)) for table in (INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE)]
 """To find and to remove them."""
 
 
@@ -162,6 +188,9 @@ class TextIndex:
     """The first generation that has the fields of the definition."""
     whole_since: int = 0
     """The first generation that has missed no change."""
+    format: int = FORMAT
+    language: str = NO_LANGUAGE
+    """The format and the language of `generation`. `building` has the current format and the definition's language."""
 
     @property
     def generations(self) -> list[int]:
@@ -201,6 +230,7 @@ class IndexRows:
         parameters = {
             "bucket_id": bucket.id,
             "owner": bucket.tenant_name,
+            "language": definition.language,
             "fields": json.dumps([*definition.fields.items()]),
             "definition": json.dumps(document | _FIELDS_ONLY if definition.fields_only else document),
         }
@@ -235,7 +265,8 @@ class IndexRows:
 
     async def complete(self, lease: Lease, index: TextIndex) -> None:
         """The new generation answers searches from now on."""
-        await self._write(lease, COMPLETE, {"index_id": index.id, "generation": index.building})
+        language = "" if index.definition.fields_only else index.definition.language
+        await self._write(lease, COMPLETE, {"index_id": index.id, "generation": index.building, "language": language})
 
     async def remove_remains(self, lease: Lease, *, limit: int) -> int:
         """Documents that no search reads any more; how many are gone."""
@@ -255,7 +286,25 @@ class IndexRows:
         return await write_under(self._pool, lease, work, what="the text indexes")
 
 
-def _read(row: Sequence[Any]) -> TextIndex:
-    index_id, bucket_id, created, document, generation, building, reached, owner, fields, *since = row
-    definition = parse_definition({**document, "fields": dict(fields), "fields_only": "fields" in document})
-    return TextIndex(index_id, bucket_id, created, definition, generation, building, reached, owner, *since)
+def _read(selected: Sequence[Any]) -> TextIndex:
+    is_fenced, row = selected[0], _Row(*selected[1:])
+    fields_only = "fields" in row.definition
+    definition = parse_definition(
+        {**row.definition, "fields": dict(row.fields), "fields_only": fields_only, "language": row.language}
+    )
+    # An older node may have asked for words without discarding a generation that has only fields.
+    active = row.active if is_fenced and (fields_only or row.active_language) else 0
+    return TextIndex(
+        row.id,
+        row.bucket_id,
+        row.created,
+        definition,
+        active or row.generation,
+        None if row.building == active else row.building,
+        row.progress if is_fenced and active != row.building == row.progress_generation else "",
+        row.owner,
+        row.fields_since,
+        row.whole_since,
+        format=1 if row.generation and not active else FORMAT,
+        language=row.active_language if active and row.active_language else NO_LANGUAGE,
+    )

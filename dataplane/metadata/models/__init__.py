@@ -12,7 +12,7 @@ from dataplane.metadata.models.put_token import PutTokenRow
 from dataplane.metadata.models.queue import LeaseRow, TaskRow
 from dataplane.metadata.models.rename_token import RenameTokenRow
 from dataplane.metadata.models.statistics import StatisticsRow
-from dataplane.metadata.models.text_index import IndexDocumentRow, TextIndexRow
+from dataplane.metadata.models.text_index import IndexDocumentRow, IndexPassageRow, TextIndexRow
 from dataplane.metadata.models.trace import TracedRow, TraceWatcherRow
 from dataplane.metadata.models.upload import UploadPartRow, UploadRow
 from dataplane.metadata.models.user_lease import UserLeaseRow
@@ -24,6 +24,7 @@ __all__ = [
     "BucketStateRow",
     "BucketUsageRow",
     "IndexDocumentRow",
+    "IndexPassageRow",
     "JournalCursorRow",
     "JournalRow",
     "LeaseRow",

@@ -10,8 +10,12 @@ from dataplane.metadata.models.fields import ClockTimestamp, KeyArrayField, KeyF
 class TextIndexRow(models.Model):
     """The text index of a bucket.
 
-    `generation` is what searches read (0: none is complete yet), `building` the one that is being made beside it, with
-    all keys before `reached`. Documents of all other generations are remains, to be deleted.
+    `active` is the generation that searches read, and `building` the newest one: while they differ, it is being built
+    and has all keys before `progress`. Documents of all other generations are remains, to be deleted.
+
+    `generation` and `reached` are what `active` and `progress` are to nodes that only know format 1. Such a generation
+    answers until its successor is complete. Then `generation` is 0, so those nodes refuse searches, and they find an
+    unstarted build if they ever index again.
     """
 
     id = models.BigAutoField(primary_key=True)
@@ -29,6 +33,13 @@ class TextIndexRow(models.Model):
     """The first generation that has these fields."""
     whole_since = models.IntegerField(db_default=0)
     """The first generation that has missed no change."""
+    active = models.IntegerField(db_default=0)
+    progress = KeyField(db_default="")
+    progress_generation = models.IntegerField(db_default=0)
+    """The generation that `progress` belongs to. Older nodes start a new one without resetting `progress`."""
+    language = models.TextField(db_default="english")
+    active_language = models.TextField(db_default="")
+    """The language of `active`, or "" if that generation has only fields."""
 
     class Meta:
         db_table = "text_index"
@@ -39,6 +50,8 @@ class IndexDocumentRow(models.Model):
 
     `words` also has labels that say which generation it is and in which folders the object lies: a search finds its
     place within the index. `written` is the object's time: a document whose object has another one by now is stale.
+
+    For a document with passages, `words` is its vocabulary, without the positions that phrases need.
     """
 
     pk = models.CompositePrimaryKey("index_id", "generation", "key")
@@ -50,7 +63,13 @@ class IndexDocumentRow(models.Model):
     body = models.TextField(null=True)
     """The beginning of its text, for snippets."""
     failure = models.TextField(null=True)
-    """Why it has no words."""
+    """Why a search may miss it: its `detail` unless the reason is an expected one, or why it has no embedding."""
+    reason = models.TextField(null=True)
+    detail = models.TextField(null=True)
+    """Why some or all of its text is missing, as a `Reason` and as a sentence."""
+    passages = models.IntegerField(db_default=0)
+    has_overflow = models.BooleanField(db_default=False)
+    """Whether its passages have words that did not fit into `words`."""
 
     class Meta:
         db_table = "index_document"
@@ -63,6 +82,24 @@ class IndexDocumentRow(models.Model):
                 name="index_document_failed",
             ),
         ]
+
+
+class IndexPassageRow(models.Model):
+    """A part of a document that is too long for one vector. The last one holds the words of the key and has no body."""
+
+    pk = models.CompositePrimaryKey("index_id", "generation", "key", "number")
+    index_id = models.BigIntegerField()
+    written = models.DateTimeField()
+    generation = models.IntegerField()
+    number = models.IntegerField()
+    key = KeyField()
+    words = TextVectorField()
+    overflow = TextVectorField(null=True)
+    """The words that the vocabulary of the document lacks, with the generation's label. The migration indexes it."""
+    body = models.TextField(null=True)
+
+    class Meta:
+        db_table = "index_passage"
 
 
 class IndexEntryRow(models.Model):

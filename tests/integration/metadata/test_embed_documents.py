@@ -12,7 +12,7 @@ from dataplane.contracts import DeleteItem, ObjectVersion
 from dataplane.errors import IndexNotReady, InvalidArgument
 from dataplane.indexes.definition import IndexDefinition
 from dataplane.jobs.embed_documents import EmbedDocuments
-from dataplane.jobs.index_documents import IndexDocuments
+from dataplane.jobs.index_documents import LEASE, IndexDocuments
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import TaskRows
@@ -70,7 +70,7 @@ class Region:
 
     async def build(self) -> None:
         builder: Any = IndexDocuments(self.store.pool, Objects(), self.words, embeds=True)  # type: ignore[arg-type]
-        await builder.run(take_lease(self.url, "text-indexes"))
+        await builder.run(take_lease(self.url, LEASE))
 
     async def work(self) -> None:
         """What the steward does until no task is left."""

@@ -14,14 +14,13 @@ from dataplane.indexes.definition import FieldKind, IndexDefinition
 from dataplane.indexes.filters import EVERYTHING
 from dataplane.jobs import index_documents
 from dataplane.jobs.document_texts import SMALL_BYTES
-from dataplane.jobs.index_documents import IndexDocuments
+from dataplane.jobs.index_documents import LEASE, IndexDocuments
 from dataplane.metadata.indexes.document_search import BOUNDS, Bounds
 from dataplane.metadata.indexes.retry_rows import TRIES
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
 from dataplane.metadata.listings.object_search import RowSearch
 from dataplane.metadata.store import MetadataStore
-from dataplane.search import fence
-from dataplane.search import searches as searches_module
+from dataplane.search import fence, index_report
 from dataplane.search.query import parse_query
 from dataplane.search.searches import Page, Searches
 from dataplane.search.walks import Reader
@@ -65,7 +64,7 @@ async def found(store: MetadataStore, bucket: BucketRecord, text: str) -> list[s
 
 async def build(store: MetadataStore, url: str, objects: Objects) -> None:
     builder: Any = IndexDocuments(store.pool, objects)  # type: ignore[arg-type]
-    await builder.run(take_lease(url, JOB))
+    await builder.run(take_lease(url, LEASE))
 
 
 async def test_what_could_not_be_read_is_tried_again(store: MetadataStore, regional_url: str) -> None:
@@ -76,13 +75,13 @@ async def test_what_could_not_be_read_is_tried_again(store: MetadataStore, regio
     await searches.indexes.put(bucket, IndexDefinition())
     objects = Objects("two.txt")
     await build(store, regional_url, objects)
-    assert await found(store, bucket, "txt") == ["one.txt"]
+    assert (await page(store, bucket, text="txt")).snippets == {"one.txt": "one.txt"}
     objects.damaged.clear()
     await build(store, regional_url, objects)
-    assert await found(store, bucket, "two") == [], "it waits a while"
+    assert (await page(store, bucket, text="two")).snippets == {}, "it waits a while"
     rows(regional_url, "UPDATE index_retry SET due = now() RETURNING key")
     await build(store, regional_url, objects)
-    assert await found(store, bucket, "two") == ["two.txt"]
+    assert (await page(store, bucket, text="two")).snippets == {"two.txt": "two.txt"}
     assert sorted(objects.asked) == ["one.txt", "two.txt", "two.txt"]
 
 
@@ -168,7 +167,7 @@ async def test_a_phrase_of_frequent_words(store: MetadataStore, regional_url: st
 async def test_failures_of_others_hide_none(
     store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(searches_module, "FAILURES_AT_ONCE", 2)
+    monkeypatch.setattr(index_report, "AT_ONCE", 2)
     keys = [f"{number}.txt" for number in range(7)]
     bucket = await indexed(store, regional_url, dict.fromkeys(keys, ""), Objects(*keys))
 

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from dataplane.access.policy.scope import KeyScope
-from dataplane.contracts import DeleteItem, ObjectAttributes, ObjectVersion
+from dataplane.contracts import DeleteItem, ObjectAttributes
 from dataplane.errors import IndexNotReady
 from dataplane.indexes.definition import IndexDefinition
-from dataplane.jobs.index_documents import IndexDocuments
+from dataplane.jobs.index_documents import LEASE, IndexDocuments
 from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRange, Ranges
 from dataplane.metadata.store import MetadataStore
 from dataplane.search.opensearch_client import OpenSearch, OpenSearchFailed
@@ -22,17 +22,12 @@ from dataplane.search.query import parse_query
 from dataplane.search.searches import Searches
 from dataplane.search.walks import Reader
 from dataplane.search.word_store import WordStore
+from tests.support.indexed_bucket import InlineObjects
 from tests.support.metadata import make_bucket, make_inline, take_lease
 from tests.support.programs.open_search import CREDENTIALS, OpenSearchServer, open_search
 
 WORDS = ("invoice", "late", "МОСКВА", "天気予報", "größe", "draft", "wind")
 QUESTIONS = ("invoice", "late -draft", '"late invoice"', "inv* wind", "москва", "天気", '"wind lat*"', "GRÖSSE late")
-
-
-class Objects:
-    def inline_bytes(self, version: ObjectVersion) -> bytes:
-        assert version.inline is not None
-        return bytes(version.inline.data)
 
 
 class Region:
@@ -49,8 +44,8 @@ class Region:
         await self.store.put(self.bucket, made)
 
     async def build(self, words: WordStore | None) -> None:
-        builder: Any = IndexDocuments(self.store.pool, Objects(), words)  # type: ignore[arg-type]
-        await builder.run(take_lease(self.url, "text-indexes"))
+        builder: Any = IndexDocuments(self.store.pool, InlineObjects(), words)  # type: ignore[arg-type]
+        await builder.run(take_lease(self.url, LEASE))
 
     async def found(self, words: WordStore | None, text: str, sure: Ranges = ALL_KEYS, **query: Any) -> list[str]:
         """By somebody who may read the keys in `sure`, and all that end with 7."""

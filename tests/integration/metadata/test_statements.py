@@ -30,6 +30,7 @@ def all_statements() -> Iterator[tuple[str, Statement]]:
 STATEMENTS = dict(all_statements())
 
 READS_A_WHOLE_TABLE = {
+    "format_fence.REBUILD_ALL",  # all indexes by nature, once after an upgrade
     "held_shards.HELD",  # adds up all shards by nature; when somebody looks at the cluster
     "index_rows.BUILD_AGAIN",  # all indexes by nature; a row for each bucket that has one
     "index_rows.UNFINISHED",  # likewise

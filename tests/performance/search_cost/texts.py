@@ -161,7 +161,7 @@ def multiply(node: RunningNode, target: Target, counts: list[int], seeds: int) -
     with psycopg.connect(socket_url(sockets, GLOBAL_DATABASE)) as connection:
         ids = dict(connection.execute("SELECT name, id FROM control_bucket").fetchall())
     with psycopg.connect(socket_url(sockets, REGIONAL_DATABASE), autocommit=True) as connection:
-        found = connection.execute("SELECT bucket_id, id, generation FROM text_index").fetchall()
+        found = connection.execute("SELECT bucket_id, id, active FROM text_index").fetchall()
         indexes = {bucket_id: (index_id, generation) for bucket_id, index_id, generation in found}
         seed_index, seed_generation = indexes[ids[SEEDS]]
         objects, documents = copies(connection, COPY_OBJECTS), copies(connection, COPY_DOCUMENTS)

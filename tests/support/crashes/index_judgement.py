@@ -15,13 +15,14 @@ COMPARED = 60_000
 
 DOCUMENTS = f"""
     SELECT key, left(body, {COMPARED}) FROM index_document d
-    JOIN text_index t ON t.id = d.index_id AND t.generation = d.generation
-    WHERE bucket_id = %s
+    JOIN text_index t ON t.id = d.index_id AND t.active = d.generation
+    WHERE bucket_id = %s AND body IS NOT NULL
     """
 
 REMAINS = """
-    SELECT index_id, generation, count(*) FROM index_document d
-    WHERE NOT EXISTS (SELECT FROM text_index t WHERE t.id = d.index_id AND t.generation = d.generation) GROUP BY 1, 2
+    SELECT index_id, generation, count(*)
+    FROM (SELECT index_id, generation FROM index_document UNION ALL SELECT index_id, generation FROM index_passage) d
+    WHERE NOT EXISTS (SELECT FROM text_index t WHERE t.id = d.index_id AND t.active = d.generation) GROUP BY 1, 2
     """
 
 

@@ -17,6 +17,7 @@ EXEMPT_JOBS: Final[Mapping[str, Work]] = {
     "lease notifications": Work.NOTIFICATIONS,
     "task NotifyWebhook": Work.NOTIFICATIONS,
     "lease text-indexes": Work.INDEXING,
+    "lease text-indexes-2": Work.INDEXING,
     "lease vectors": Work.INDEXING,
     "task EmbedDocuments": Work.INDEXING,
     "lease backup": Work.BACKUP,

@@ -1,4 +1,4 @@
-"""Words of any script, what people type, snippets."""
+"""Version 1 of the analysis: words of any script, and what people type."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ import pytest
 
 from dataplane.errors import InvalidArgument
 from dataplane.indexes.analysis_v1 import fold, vector, words
-from dataplane.indexes.text_query import SNIPPET, parse_text
+from dataplane.indexes.compiled_query import compile_query
+from dataplane.indexes.text_query import parse_text
 
 
 @pytest.mark.parametrize(
@@ -26,11 +27,11 @@ def test_words(text: str, expected: str) -> None:
 
 
 def test_a_vector_has_its_bounds() -> None:
-    assert vector("b a b", ["§1/it's"]) == "'§1/it''s' 'b':1 'a':2 'b':3"
-    assert len(vector(" ".join(map(str, range(400_000))), ())) < 1_500_000
-    assert vector("a " * 1000, ()).count(",") == 254
-    assert vector("a " * 255, ()).count(":") == 255
-    assert vector(f"b {'z' * 99}", ()) == f"'b':1 '{'z' * 64}':2"
+    assert vector("b a b") == "'b':1 'a':2 'b':3"
+    assert len(vector(" ".join(map(str, range(400_000))))) < 1_500_000
+    assert vector("a " * 1000).count(",") == 254
+    assert vector("a " * 255).count(":") == 255
+    assert vector(f"b {'z' * 99}") == f"'b':1 '{'z' * 64}':2"
 
 
 @pytest.mark.parametrize(
@@ -47,14 +48,13 @@ def test_a_vector_has_its_bounds() -> None:
     ],
 )
 def test_what_people_type(text: str, condition: str) -> None:
-    assert parse_text(text).condition == condition
+    assert compile_query(parse_text(text).tree_v1).exact == condition
 
 
 def test_one_word_may_be_enough() -> None:
     found = parse_text('What is a "late invoice" -draft, what?', any_word=True)
-    assert found.condition == "(('what') | ('is') | ('a') | ('late' <1> 'invoice')) & !('draft')"
-    assert found.beginnings == ("what", "is", "a", "late")
-    assert len(parse_text(" ".join(map(str, range(64))), any_word=True).any_of) == 64
+    assert compile_query(found.tree_v1).exact == "(('what') | ('is') | ('a') | ('late' <1> 'invoice')) & !('draft')"
+    assert len(parse_text(" ".join(map(str, range(64))), any_word=True).tree_v1.terms) == 64
     with pytest.raises(InvalidArgument, match="at most 64"):
         parse_text(" ".join(map(str, range(65))), any_word=True)
 
@@ -63,13 +63,3 @@ def test_one_word_may_be_enough() -> None:
 def test_what_cannot_be_searched(text: str) -> None:
     with pytest.raises(InvalidArgument):
         parse_text(text)
-
-
-def test_snippets_are_one_line_of_plain_text() -> None:
-    body = "Dear Sir,\n" * 30 + "the <b>INVOICE</b>\x1b[31m is\tlate. " + "Regards. " * 50
-    snippet = parse_text("invoice").snippet(body)
-    assert "the <b>INVOICE</b> [31m is late." in snippet
-    assert snippet.startswith("…") and snippet.endswith("…")
-    assert len(snippet) <= SNIPPET + 2
-    assert parse_text("予報").snippet("今日の天気予報です") == "今日の天気予報です"
-    assert parse_text("absent").snippet("short text") == "short text"

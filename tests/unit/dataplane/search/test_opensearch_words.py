@@ -12,11 +12,12 @@ from typing import Any
 import pytest
 
 from dataplane.errors import IndexNotReady, InvalidArgument
-from dataplane.indexes.analysis_v1 import MAX_POSITION, MAX_POSITIONS, vector
+from dataplane.indexes.analysis import tokens
+from dataplane.indexes.compiled_query import compile_query
 from dataplane.indexes.definition import IndexDefinition
 from dataplane.indexes.filters import EVERYTHING
-from dataplane.indexes.query_tree import MAX_ANY, MAX_TERMS
-from dataplane.indexes.text_query import parse_text
+from dataplane.indexes.lexemes import word_sequence
+from dataplane.indexes.query_tree import MAX_ANY, MAX_TERMS, parse_tree
 from dataplane.metadata.indexes.document_rows import MARKED, Document
 from dataplane.metadata.indexes.document_search import BOUNDS, Bounds, Matches
 from dataplane.metadata.indexes.index_rows import REMAINS, TextIndex
@@ -72,7 +73,8 @@ class Bucket:
     async def fill(self, texts: dict[str, str]) -> None:
         self.keys = [*texts]
         documents = [
-            Document(key, self._written(place), vector(text, ())) for place, (key, text) in enumerate(texts.items())
+            Document(key, self._written(place), sequence=word_sequence(tokens(text)))
+            for place, (key, text) in enumerate(texts.items())
         ]
         await self.words.begin([self.index])
         await self.words.start(self.index)
@@ -87,7 +89,7 @@ class Bucket:
         any_word: bool = False,
         bounds: Bounds = BOUNDS,
     ) -> tuple[Matches, Matches]:
-        query = parse_text(text, any_word=any_word)
+        query = compile_query(parse_tree(text, any_word=any_word))
         search = self.words.search(self, self.index, query, bounds, wanted=EVERYTHING, suffix="")  # type: ignore[arg-type]
         return await search.among_readable(sure), await search.to_judge(perhaps)
 
@@ -182,16 +184,3 @@ async def test_the_most_that_a_search_may_ask_is_answered(cluster: OpenSearch) -
         assert keys_of((await bucket.found(text, ranges, any_word=any_word))[0]) == [longest]
     with pytest.raises(InvalidArgument, match="400 words in all"):
         await bucket.found(f'"{dense} gr*"', ranges)
-
-
-async def test_words_that_lie_apart_in_a_long_text_are_no_phrase(cluster: OpenSearch) -> None:
-    bucket = Bucket(cluster, 1)
-    often, filling = "the " * MAX_POSITIONS, " ".join(f"w{number % 100}" for number in range(MAX_POSITION))
-    await bucket.fill({"often": f"{often} late the invoice", "long": f"{filling} wind and rain"})
-    for text, expected in {
-        "late invoice": ["often"],
-        '"late invoice"': [],
-        "rain wind": ["long"],
-        '"rain wind"': [],
-    }.items():
-        assert keys_of((await bucket.found(text))[0]) == expected, text

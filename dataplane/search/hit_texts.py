@@ -1,0 +1,65 @@
+"""What a page tells about the text of each hit: its snippet, and whether only part of it is indexed."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from dataplane.contracts import ObjectVersion
+from dataplane.indexes.compiled_query import CompiledQuery, CompiledTerm, compile_query, words_to_stem
+from dataplane.indexes.languages import NO_LANGUAGE
+from dataplane.indexes.snippets import SnippetCutter
+from dataplane.indexes.text_query import TextQuery
+from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.indexes.excerpt_rows import Excerpt, read_excerpts
+from dataplane.metadata.indexes.index_rows import TextIndex
+from dataplane.metadata.indexes.stemmer import Stemmer
+
+AT_ONCE: Final = 100
+"""The hits whose texts are in memory together."""
+
+
+class HitTexts(NamedTuple):
+    """Both are by key."""
+
+    snippets: dict[str, str]
+    partial: dict[str, str]
+
+
+class TextReader:
+    """Prepares queries for the generation of an index that answers, and reads the texts of their hits."""
+
+    def __init__(self, reads: Reads) -> None:
+        self._reads = reads
+        self._stemmer = Stemmer(reads)
+
+    async def compile(self, index: TextIndex, text: TextQuery) -> CompiledQuery:
+        """Analyse the query in the same way as the documents of the generation."""
+        if index.format == 1:
+            return compile_query(text.tree_v1)
+        if index.language == NO_LANGUAGE:
+            return compile_query(text.tree)
+        return compile_query(text.tree, await self._stemmer.stems(index.language, words_to_stem(text.tree)))
+
+    async def of_hits(
+        self, index: TextIndex, text: TextQuery, terms: Sequence[CompiledTerm], hits: Sequence[ObjectVersion]
+    ) -> HitTexts:
+        """Return the texts of the hits. Snippets show the compiled `terms` of `text`."""
+        # Snippets are always cut with the current analysis.
+        cutter = SnippetCutter(compile_query(text.tree).terms if index.format == 1 else terms)
+        texts = HitTexts({}, {})
+        for start in range(0, len(hits), AT_ONCE):
+            excerpts = await read_excerpts(self._reads, index, hits[start : start + AT_ONCE], terms)
+            texts.snippets.update(zip(excerpts, await self._cut(index, cutter, [*excerpts.values()]), strict=True))
+            texts.partial.update((key, excerpt.detail) for key, excerpt in excerpts.items() if excerpt.detail)
+        return texts
+
+    async def _cut(self, index: TextIndex, cutter: SnippetCutter, excerpts: Sequence[Excerpt]) -> list[str]:
+        scans = await asyncio.to_thread(lambda: [cutter.scan(excerpt.body) for excerpt in excerpts])
+        words = {word for scan in scans for word in scan.words_to_stem} if cutter.needs_stems else set()
+        stems = await self._stemmer.stems(index.language, words)
+        pairs = [*zip(scans, excerpts, strict=True)]
+        return await asyncio.to_thread(
+            lambda: [cutter.cut(scan, stems, is_beginning=not excerpt.passage) for scan, excerpt in pairs]
+        )

@@ -1,0 +1,64 @@
+"""A bucket with a text index on a real database, built and searched without a node."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from dataplane.access.policy.scope import KeyScope
+from dataplane.contracts import ObjectVersion
+from dataplane.indexes.definition import parse_definition
+from dataplane.jobs.index_documents import LEASE, IndexDocuments
+from dataplane.metadata.indexes.document_search import BOUNDS, Bounds
+from dataplane.metadata.listings.key_ranges import ALL_KEYS
+from dataplane.metadata.store import MetadataStore
+from dataplane.search.query import parse_query
+from dataplane.search.searches import Page, Searches
+from dataplane.search.walks import Reader
+from dataplane.search.word_store import WordStore
+from tests.support.metadata import make_bucket, make_inline, take_lease
+
+
+class InlineObjects:
+    """Reads objects whose contents lie in their rows."""
+
+    def inline_bytes(self, version: ObjectVersion) -> bytes:
+        assert version.inline is not None
+        return bytes(version.inline.data)
+
+
+async def read_all(versions: Sequence[ObjectVersion], _with_tags: bool) -> list[bool]:
+    return [True] * len(versions)
+
+
+class IndexedBucket:
+    def __init__(self, store: MetadataStore, url: str, words: WordStore | None = None) -> None:
+        self.store, self.url, self.words = store, url, words
+        self.record = make_bucket(url)
+        self.searches = Searches(store.pool, "secret", words=words)
+
+    async def put(self, texts: dict[str, str]) -> None:
+        for key, text in texts.items():
+            await self.store.put(self.record, make_inline(self.record, key, text.encode()))
+
+    async def define(self, **definition: Any) -> None:
+        await self.searches.indexes.put(self.record, parse_definition(definition))
+
+    async def build(self, objects: Any = None) -> None:
+        """Run the indexer once."""
+        builder = IndexDocuments(self.store.pool, objects or InlineObjects(), self.words)  # type: ignore[arg-type]
+        await builder.run(take_lease(self.url, LEASE))
+
+    async def fill(self, texts: dict[str, str], **definition: Any) -> None:
+        await self.put(texts)
+        await self.define(**definition)
+        await self.build()
+
+    async def page(self, text: str, bounds: Bounds = BOUNDS, **query: Any) -> Page:
+        searches = Searches(self.store.pool, "secret", words=self.words, bounds=bounds)
+        reader = Reader("ann", ALL_KEYS, read_all, KeyScope(ALL_KEYS))
+        return await searches.page(self.record, parse_query({"text": text, **query}), reader)
+
+    async def found(self, text: str, **query: Any) -> list[str]:
+        """Return the keys of the hits in alphabetical order."""
+        return sorted(hit.key for hit in (await self.page(text, **query)).hits)
