@@ -62,7 +62,7 @@ def lease_info(message: pb.Lease) -> Lease:
     return Lease(message.name, message.owner, message.token, acquired, expires)
 
 
-def hit(message: pb.Hit) -> Hit:
+def search_hit(message: pb.Hit) -> Hit:
     return Hit(object_info(message.object), message.snippet, dict(message.tags))
 
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from anvil.client import protocol as pb
 from anvil.client.connection.methods import CREATE_INDEX, DELETE_INDEX, GET_INDEX, LIST_INDEXES, SEARCH
-from anvil.client.operations.conversions import hit, index_info
+from anvil.client.operations.conversions import index_info, search_hit
 from anvil.client.operations.session import Session
 from anvil.client.values import Hit, IndexInfo
 
@@ -52,7 +52,7 @@ async def search(
         page = await session.call(SEARCH, request)
         on_page(page)
         for message in page.hits:
-            yield hit(message)
+            yield search_hit(message)
         if not page.next_page_token:
             return
         request.page_token = page.next_page_token
