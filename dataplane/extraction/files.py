@@ -9,7 +9,7 @@ from typing import Final
 from dataplane.forks.answers import Limits, ask
 from dataplane.forks.nursery import Nursery
 from dataplane.indexes.file_kinds import FileKind
-from dataplane.indexes.texts import MAX_BYTES, NoText
+from dataplane.indexes.texts import MAX_TEXT_BYTES, NoText
 
 _NEEDED: Final = ("kreuzberg", "PIL")
 ReadingLimits = Limits
@@ -28,7 +28,7 @@ class FileTexts:
 
     async def text(self, kind: FileKind, size: int, pieces: AsyncIterator[bytes | memoryview]) -> str:
         """`pieces` have `size` bytes. Raises `NoText`, and whatever `pieces` raise."""
-        answer = await ask(self._nursery, {"kind": kind}, size, pieces, limits=self._limits, most=MAX_BYTES + 1)
+        answer = await ask(self._nursery, {"kind": kind}, size, pieces, limits=self._limits, most=MAX_TEXT_BYTES + 1)
         if answer[:1] == b"T":
             return answer[1:].decode(errors="replace")
         raise NoText(answer[1:].decode(errors="replace") or f"to read it takes more than {self._limits}")

@@ -12,13 +12,13 @@ from dataplane.extraction.library import load_for, text_of_file
 from dataplane.forks.answers import serve
 from dataplane.forks.forking import fork_for_each
 from dataplane.indexes.file_kinds import FileKind
-from dataplane.indexes.texts import MAX_BYTES, NoText
+from dataplane.indexes.texts import MAX_TEXT_BYTES, NoText
 
 
 def _answer(task: dict[str, Any], data: bytes) -> bytes:
     try:
         text = text_of_file(data, FileKind(task["kind"]))
-        return b"T" + text[:MAX_BYTES].replace("\0", " ").encode(errors="replace")[:MAX_BYTES]
+        return b"T" + text[:MAX_TEXT_BYTES].replace("\0", " ").encode(errors="replace")[:MAX_TEXT_BYTES]
     except NoText as reason:
         return b"N" + str(reason).encode(errors="replace")
 

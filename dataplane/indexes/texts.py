@@ -18,8 +18,6 @@ from html import unescape
 from itertools import chain
 from typing import Any, Final
 
-MAX_BYTES: Final = 1 << 20
-"""Of a document. What follows is not searched."""
 MAX_TEXT_BYTES: Final = 16 << 20
 """The most text that is indexed for one document, measured in UTF-8."""
 

@@ -10,7 +10,7 @@ from typing import Final, Protocol
 from dataplane.contracts import ObjectVersion
 from dataplane.errors import DomainError, MetadataUnavailable
 from dataplane.indexes.file_kinds import HEAD_BYTES, FileKind, Promise, kind_of_file, kind_of_text, promise_of
-from dataplane.indexes.texts import MAX_BYTES, NoText, ObjectText, Reason, kind_of, text_of
+from dataplane.indexes.texts import MAX_TEXT_BYTES, NoText, ObjectText, Reason, kind_of, text_of
 from dataplane.metadata.indexes.document_rows import Document
 from dataplane.objects.reader import ObjectReader
 
@@ -43,6 +43,13 @@ class DocumentTexts:
 
     async def batches(self, versions: Sequence[ObjectVersion]) -> AsyncGenerator[list[ObjectText], None]:
         """Yield one text for each version, in any order."""
+        if inline := [version for version in versions if version.inline is not None]:
+            yield await self._batch(inline)
+        stored = [version for version in versions if version.inline is None]
+        for start in range(0, len(stored), AT_ONCE):
+            yield await self._batch(stored[start : start + AT_ONCE])
+
+    async def _batch(self, versions: Sequence[ObjectVersion]) -> list[ObjectText]:
         texts = []
         for version, found in zip(versions, await self.each(versions), strict=True):
             text, reason, detail = "", Reason.BINARY, "it is not a text file or a document"
@@ -56,7 +63,7 @@ class DocumentTexts:
                     version.key, version.last_modified, version.bucket_id, text, reason if detail else None, detail
                 )
             )
-        yield texts
+        return texts
 
     async def each(self, versions: Sequence[ObjectVersion]) -> list[Document | None]:
         """In their order; None is no document."""
@@ -106,7 +113,7 @@ class DocumentTexts:
             promise = self._promise(version)
             if promise is None:
                 return None
-            data = await self._bytes(version, HEAD_BYTES if promise is Promise.NOTHING else MAX_BYTES)
+            data = await self._bytes(version, HEAD_BYTES if promise is Promise.NOTHING else MAX_TEXT_BYTES)
             found = await asyncio.to_thread(_read, version, promise, data)
             if not isinstance(found, FileKind):
                 return found
@@ -170,7 +177,7 @@ def _read(version: ObjectVersion, promise: Promise, data: bytes) -> Document | F
         kind = kind_of_text(data)
     if not kind:
         raise NoText("its content is not of the type that its name tells")
-    return _document(version, text_of(data[:MAX_BYTES], kind, content_type, whole=len(data) == version.size))
+    return _document(version, text_of(data[:MAX_TEXT_BYTES], kind, content_type, whole=len(data) == version.size))
 
 
 def _document(version: ObjectVersion, text: str) -> Document:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataplane.extraction.formats import PRESENTATION, format_of, member
 from dataplane.indexes.file_kinds import FileKind, kind_of_file, kind_of_text
-from dataplane.indexes.texts import MAX_BYTES, NoText, text_of
+from dataplane.indexes.texts import MAX_TEXT_BYTES, NoText, text_of
 from tests.fuzz.target import Target
 from tests.support import documents
 
@@ -19,7 +19,7 @@ def run(data: bytes) -> None:
             found = format_of(data, kind)
             assert "/" in found, found
             if found == PRESENTATION:
-                text_of(member(data, "content.xml", MAX_BYTES), "text/xml", "", whole=False).encode()
+                text_of(member(data, "content.xml", MAX_TEXT_BYTES), "text/xml", "", whole=False).encode()
     except NoText as reason:
         assert str(reason)
 

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from dataplane.indexes.texts import MAX_BYTES, NoText, kind_of, text_of
+from dataplane.indexes.texts import NoText, kind_of, text_of
 
 
 @pytest.mark.parametrize(
@@ -54,7 +54,7 @@ def test_what_is_no_text(data: bytes, content_type: str) -> None:
 @pytest.mark.parametrize("piece", ["<", "<!--", "<script>", "<p ", "&", "<a>", "<script></script"])
 def test_broken_markup_takes_no_longer(piece: str) -> None:
     began = time.process_time()
-    text((piece * (MAX_BYTES // len(piece))).encode(), "text/html")
+    text((piece * ((1 << 20) // len(piece))).encode(), "text/html")
     assert time.process_time() - began < 5
 
 
