@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 import time
 from argparse import Namespace
+from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 from typing import Any, Final
@@ -13,8 +14,9 @@ from anvil.personaldb.engine.arguments import existing_file, open_group, parse_m
 from anvil.personaldb.engine.conflicts import Policy
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.entry_log import read_log
-from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.errors import ConfirmationNeededError, SyncError
 from anvil.personaldb.engine.http_group import HttpGroup
+from anvil.personaldb.engine.reference_list import list_references
 from anvil.personaldb.engine.sync import Report, SharedFile
 from anvil.personaldb.engine.verify import verify
 from anvil.s3.failures import CommandFailed
@@ -37,17 +39,19 @@ def run(session: Session, arguments: Namespace) -> int | None:
 
 def _run(session: Session, arguments: Namespace) -> int | None:
     path = Path(arguments.file)
-    if arguments.verb in ("log", "conflicts", "verify", "repair", "restore"):
+    if arguments.verb in ("log", "conflicts", "references", "verify", "repair", "restore"):
         shared_file(path)
     match arguments.verb:
         case "create":
-            _report(session, path, SharedFile(existing_file(path), open_group(path, arguments.group)).create())
+            file = SharedFile(existing_file(path), open_group(path, arguments.group), _declarations(arguments))
+            _report(session, path, file.create())
         case "sync":
-            declarations = Declarations(arguments.rename, arguments.drop, arguments.fill, arguments.schema)
-            file = SharedFile(path, open_group(path, arguments.group), declarations)
-            _report(session, path, file.sync(Policy(arguments.keep)))
+            _report(session, path, _sync(path, arguments))
         case "watch":
-            _watch(session, path, SharedFile(path, open_group(path, arguments.group)), Policy(arguments.keep))
+            file = SharedFile(path, open_group(path, arguments.group), _declarations(arguments))
+            _watch(session, path, file, Policy(arguments.keep))
+        case "references":
+            _references(session, path)
         case "log":
             _log(session, path, arguments.limit)
         case "conflicts":
@@ -61,6 +65,44 @@ def _run(session: Session, arguments: Namespace) -> int | None:
         case "project":
             _project(session, open_group(path, arguments.group), arguments.definition)
     return None
+
+
+def _declarations(arguments: Namespace) -> Declarations:
+    """Each subcommand has only some of these flags."""
+    given = vars(arguments)
+    return Declarations(
+        renames=given.get("rename", ()),
+        drops=given.get("drop", ()),
+        fills=given.get("fill", ()),
+        schema=given.get("schema"),
+        references=given.get("reference", ()),
+        same_rows=given.get("same_rows", ()),
+        distinct_rows=given.get("distinct_rows", ()),
+        allow_deletions=given.get("allow_deletions", False),
+    )
+
+
+def _sync(path: Path, arguments: Namespace) -> Report:
+    group, declarations, policy = open_group(path, arguments.group), _declarations(arguments), Policy(arguments.keep)
+    try:
+        return SharedFile(path, group, declarations).sync(policy)
+    except ConfirmationNeededError as question:
+        if arguments.json or not (sys.stdin.isatty() and sys.stderr.isatty()):
+            raise
+        sys.stderr.write(shown(f"Warning: {question.effect}. Continue? [y/N] "))
+        sys.stderr.flush()
+        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+            raise
+    return SharedFile(path, group, replace(declarations, allow_deletions=True)).sync(policy)
+
+
+def _references(session: Session, path: Path) -> None:
+    found = list_references(path)
+    for one in found:
+        line = f"{one['table']}.{one['column']} -> {one['parent'] or 'no table'} ({one['basis']})"
+        session.output.result(shown(line), **one)
+    if not found:
+        session.output.notice(f"{path} has no known references; `sync --reference TABLE.COLUMN=PARENT` declares one")
 
 
 def _project(session: Session, group: HttpGroup, definition: str) -> None:
@@ -110,7 +152,7 @@ def _repair(session: Session, path: Path, group: HttpGroup) -> None:
 
 
 def _restore(session: Session, path: Path, arguments: Namespace) -> None:
-    file = SharedFile(path, open_group(path, arguments.group), Declarations(fills=arguments.fill))
+    file = SharedFile(path, open_group(path, arguments.group), _declarations(arguments))
     moment = parse_moment(arguments.at)
     if not arguments.to:
         _report(session, path, file.restore(moment))

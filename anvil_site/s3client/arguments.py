@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from anvil_site.s3client import COMMANDS
@@ -86,21 +86,32 @@ def _add_shared(own: dict[str, argparse.ArgumentParser]) -> None:
         own[name].add_argument("--no-tags", action="store_true", help="copy objects without their tags")
 
 
-def _add_declarations(sync: argparse.ArgumentParser, restore: argparse.ArgumentParser) -> None:
+def _add_declarations(verbs: Mapping[str, argparse.ArgumentParser]) -> None:
+    create, sync, watch, restore = (verbs[name] for name in ("create", "sync", "watch", "restore"))
     for parsers, name, value, text in (
         ((sync,), "--rename", "OLD=NEW", "a table was renamed, or with TABLE.OLD=NEW a column"),
         ((sync,), "--drop", "TABLE[.COLUMN]", "a table or a column was dropped, not renamed"),
         ((sync, restore), "--fill", "TABLE.COLUMN=SQL", "the value for rows that have none in a NOT NULL column"),
+        (
+            (create, sync),
+            "--reference",
+            "TABLE.COLUMN=PARENT",
+            "the column holds row numbers of PARENT, or of no table",
+        ),
+        ((sync, watch), "--same-rows", "TABLE", "new rows that are equal or share a unique value are one row"),
+        ((sync, watch), "--distinct-rows", "TABLE", "equal new rows are two rows, even if they look like copies"),
     ):
         for parser in parsers:
             parser.add_argument(name, action="append", default=[], metavar=value, help=f"{text}; repeatable")
+    for parser in (sync, watch):
+        parser.add_argument("--allow-deletions", action="store_true", help="do not ask before deleting most rows")
     sync.add_argument(
         "--schema", choices=("mine", "theirs"), help="whose schema is the newer one, if both have changed"
     )
 
 
 def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:
-    names = "create|sync|watch|conflicts|log|verify|repair|restore|project"
+    names = "create|sync|watch|conflicts|references|log|verify|repair|restore|project"
     verbs = personaldb.add_subparsers(dest="verb", required=True, metavar=names)
     own = {}
     for name, text in (
@@ -108,6 +119,7 @@ def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:
         ("sync", "exchange changes with the group; makes the file where there is none"),
         ("watch", "sync whenever something changes, here or in the group, without end"),
         ("conflicts", "print what merges on this device have dropped or renumbered"),
+        ("references", "print the columns that follow a row when it gets another number"),
         ("log", "print what was agreed, and who changed it"),
         ("verify", "check the whole history and its certificates, offline"),
         ("repair", "upload missing or damaged objects again, and withdraw a schema that nobody can apply"),
@@ -125,7 +137,7 @@ def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:
         own[name].add_argument(
             "--keep", choices=("mine", "theirs"), default="mine", help="if others changed the same value; default: mine"
         )
-    _add_declarations(own["sync"], own["restore"])
+    _add_declarations(own)
     own["conflicts"].add_argument(
         "--clear", nargs="+", default=[], metavar="ID", help="remove these conflicts with their values, or `all`"
     )

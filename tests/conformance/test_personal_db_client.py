@@ -15,6 +15,7 @@ import pytest
 from anvil.client import (
     AlreadyExists,
     AnvilError,
+    ConfirmationNeeded,
     InvalidArgument,
     NotFound,
     PermissionDenied,
@@ -163,3 +164,17 @@ def test_each_failure_has_its_class(
     monkeypatch.setenv("AWS_MAX_ATTEMPTS", "1")
     with pytest.raises(Unavailable, match="does not answer"):
         notes.sync()
+
+
+@pytest.mark.slow
+def test_a_program_answers_the_questions_of_a_sync(laptop: Device) -> None:
+    shared = PersonalDB(laptop.file)
+    laptop.sql("INSERT INTO notes (title) SELECT value FROM json_each('[1, 2, 3, 4, 5, 6, 7, 8, 9]')")
+    shared.sync(reference={"notes.body": "notes"})
+    assert [(one["column"], one["basis"]) for one in shared.references()] == [("body", "declared")]
+    assert laptop.anvil("references", "notes.db") == shared.references()
+    laptop.sql("DELETE FROM notes")
+    assert "--allow-deletions" in laptop.refusal("sync", "notes.db")
+    with pytest.raises(ConfirmationNeeded, match="10 of 10 rows of notes"):
+        shared.sync()
+    assert shared.sync(allow_deletions=True).sent_bytes

@@ -51,6 +51,14 @@ class StreamSealed(PreconditionFailed):
     """The append stream has become an object: read that one."""
 
 
+class DeclarationNeeded(PreconditionFailed):
+    """A PersonalDB sync has stopped because a change is ambiguous. The message names the argument that resolves it."""
+
+
+class ConfirmationNeeded(DeclarationNeeded):
+    """A PersonalDB sync would delete most rows or undo the group's changes. `allow_deletions=True` confirms that."""
+
+
 class PermissionDenied(AnvilError):
     """The app may not do this."""
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from os import PathLike, fspath
@@ -10,6 +10,9 @@ from typing import Any, Literal
 
 from anvil.client.connection.personaldb_process import run_operation
 from anvil.client.errors import DataLoss, InvalidArgument
+
+Declared = str | Iterable[str] | Mapping[str, str]
+"""The values of a repeatable flag of `anvil personaldb`. A mapping stands for `KEY=VALUE` pairs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,28 +49,55 @@ class PersonalDB:
         self._path = fspath(path)
         self._group = group
 
-    def create(self) -> Synced:
+    def create(self, *, reference: Declared = ()) -> Synced:
         """Create the group with the schema and the rows of the file."""
         if not self._group:
             raise InvalidArgument(f"create needs a group: PersonalDB({self._path!r}, 'BUCKET/GROUP')")
-        return _synced(self._run("create"))
+        return _synced(self._run("create", references=_texts(reference)))
 
-    def sync(self, keep: Literal["mine", "theirs"] = "mine") -> Synced:
+    def sync(
+        self,
+        keep: Literal["mine", "theirs"] = "mine",
+        *,
+        rename: Declared = (),
+        drop: Declared = (),
+        fill: Declared = (),
+        schema: Literal["mine", "theirs"] | None = None,
+        reference: Declared = (),
+        same_rows: Declared = (),
+        distinct_rows: Declared = (),
+        allow_deletions: bool = False,
+    ) -> Synced:
         """Exchange changes with the group, and create the file if it does not exist.
 
-        `keep` says whose value stays if another device has changed the same one.
+        `keep` says whose value stays if another device has changed the same one. The other arguments are the flags of
+        `anvil personaldb sync`. `DeclarationNeeded` is raised if one of them is required.
         """
         if keep not in ("mine", "theirs"):
             raise InvalidArgument(f"keep = {keep!r}: write 'mine' or 'theirs'")
-        return _synced(self._run("sync", keep=keep))
+        if schema not in (None, "mine", "theirs"):
+            raise InvalidArgument(f"schema = {schema!r}: write 'mine' or 'theirs'")
+        report = self._run(
+            "sync",
+            keep=keep,
+            renames=_texts(rename),
+            drops=_texts(drop),
+            fills=_texts(fill),
+            schema=schema,
+            references=_texts(reference),
+            same_rows=_texts(same_rows),
+            distinct_rows=_texts(distinct_rows),
+            allow_deletions=allow_deletions,
+        )
+        return _synced(report)
 
-    def restore(self, at: int | datetime, to: str | PathLike[str] = "") -> int:
+    def restore(self, at: int | datetime, to: str | PathLike[str] = "", *, fill: Declared = ()) -> int:
         """Change all rows back to what they were at an entry or a time, on every device. A naive time is in UTC.
 
         With `to`, write that state to a new file instead. Return the last entry that the resulting file contains.
         """
         moment = at.isoformat() if isinstance(at, datetime) else str(at)
-        return int(self._run("restore", at=moment, to=fspath(to)))
+        return int(self._run("restore", at=moment, to=fspath(to), fills=_texts(fill)))
 
     def repair(self) -> Repaired:
         """Upload the group's missing or damaged objects again. Raises `DataLoss` if this device lacks one of them."""
@@ -101,8 +131,18 @@ class PersonalDB:
             raise InvalidArgument(f"ids = {wanted!r}: give the `id` of each conflict, and sync first if one is None")
         return list(self._run("clear_conflicts", ids=wanted))
 
+    def references(self) -> list[dict[str, Any]]:
+        """Return the columns that follow renumbered rows, as `table`, `column`, `parent` and `basis`. Works offline."""
+        return list(self._run("references"))
+
     def _run(self, operation: str, **arguments: Any) -> Any:
         return run_operation(self._path, self._group, operation, arguments)
+
+
+def _texts(declared: Declared) -> list[str]:
+    if isinstance(declared, Mapping):
+        return [f"{name}={value}" for name, value in declared.items()]
+    return [declared] if isinstance(declared, str) else [str(text) for text in declared]
 
 
 def _synced(report: dict[str, Any]) -> Synced:

@@ -15,8 +15,10 @@ from typing import Any
 from anvil.personaldb.engine.arguments import existing_file, open_group, parse_moment, shared_file
 from anvil.personaldb.engine.conflict_list import StoredConflict, clear_conflicts, list_conflicts
 from anvil.personaldb.engine.conflicts import Policy, conflict_fields
+from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.entry_log import read_log
 from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.reference_list import list_references
 from anvil.personaldb.engine.sync import Report, SharedFile
 from anvil.personaldb.engine.verify import verify
 from anvil.s3.failures import CommandFailed, Refused
@@ -29,14 +31,14 @@ class _Operations:
         self._path = path
         self._group = group
 
-    def create(self) -> dict[str, Any]:
-        return _report(self._open(existing_file(self._path)).create())
+    def create(self, **declared: Any) -> dict[str, Any]:
+        return _report(self._open(existing_file(self._path), **declared).create())
 
-    def sync(self, keep: str) -> dict[str, Any]:
-        return _report(self._open(self._path).sync(Policy(keep)))
+    def sync(self, keep: str, **declared: Any) -> dict[str, Any]:
+        return _report(self._open(self._path, **declared).sync(Policy(keep)))
 
-    def restore(self, at: str, to: str) -> int:
-        file, moment = self._open(shared_file(self._path)), parse_moment(at)
+    def restore(self, at: str, to: str, **declared: Any) -> int:
+        file, moment = self._open(shared_file(self._path), **declared), parse_moment(at)
         return file.write_former(moment, Path(to)) if to else file.restore(moment).index
 
     def repair(self) -> dict[str, Any]:
@@ -60,8 +62,11 @@ class _Operations:
     def clear_conflicts(self, ids: list[int]) -> list[dict[str, Any]]:
         return _stored(clear_conflicts(shared_file(self._path), ids))
 
-    def _open(self, path: Path) -> SharedFile:
-        return SharedFile(path, open_group(path, self._group))
+    def references(self) -> list[dict[str, Any]]:
+        return list_references(shared_file(self._path))
+
+    def _open(self, path: Path, **declared: Any) -> SharedFile:
+        return SharedFile(path, open_group(path, self._group), Declarations(**declared))
 
 
 def main() -> None:

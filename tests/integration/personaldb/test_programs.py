@@ -14,6 +14,7 @@ import pytest
 
 pytest.importorskip("apsw")
 
+from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.sync import SharedFile
 from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import MemoryGroup
@@ -59,12 +60,12 @@ if sys.argv[1] == "read":
 
 
 class Devices:
-    def __init__(self, folder: Path, schema: str = "") -> None:
+    def __init__(self, folder: Path, schema: str = "", **declared: Any) -> None:
         self.folder, group = folder, MemoryGroup(random.Random(1))
         self.paths = [folder / name / "file.db" for name in ("laptop", "phone")]
         for path in self.paths:
             path.parent.mkdir()
-        self.files = [SharedFile(path, group) for path in self.paths]
+        self.files = [SharedFile(path, group, Declarations(**declared)) for path in self.paths]
         if schema:
             self.run(0, schema)
 
@@ -123,7 +124,7 @@ def test_visits_of_a_browser_lead_to_their_pages(tmp_path: Path) -> None:
 
 
 def test_people_of_a_django_project_keep_what_is_theirs(tmp_path: Path) -> None:
-    devices = Devices(tmp_path)
+    devices = Devices(tmp_path, same_rows=["auth_user"])
     devices.django("migrate")
     devices.files[0].create()
     devices.files[1].sync()

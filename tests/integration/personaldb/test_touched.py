@@ -13,6 +13,7 @@ import pytest
 pytest.importorskip("apsw")
 
 from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.local_changes import find_changes
 from anvil.personaldb.engine.pull import open_live
 from anvil.personaldb.engine.sync import SharedFile
@@ -75,7 +76,7 @@ def people(tmp_path: Path) -> Callable[[random.Random], list[tuple[Path, SharedF
             path.parent.mkdir()
         with closing(sqlite3.connect(paths[0])) as database:
             database.executescript(SCHEMA + ("PRAGMA journal_mode = WAL" if chance.random() < 0.5 else ""))
-        files = [SharedFile(path, group) for path in paths]
+        files = [SharedFile(path, group, Declarations(allow_deletions=True)) for path in paths]
         files[0].create()
         files[1].sync()
         return list(zip(paths, files, strict=True))

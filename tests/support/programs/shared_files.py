@@ -11,6 +11,7 @@ from typing import Any
 
 from anvil.personaldb.engine.conflict_list import list_conflicts
 from anvil.personaldb.engine.conflicts import Conflict
+from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.sync import Report, SharedFile
 from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import MemoryGroup
@@ -37,9 +38,9 @@ class Device:
         with closing(sqlite3.connect(self.path)) as database:
             return database.execute(query).fetchall()
 
-    def send(self, script: str = "") -> Report:
+    def send(self, script: str = "", **declared: Any) -> Report:
         self.write(script)
-        return self.file.sync()
+        return SharedFile(self.path, self.group, Declarations(**declared)).sync()
 
     def conflicts(self) -> list[Conflict]:
         return [stored.conflict for stored in list_conflicts(self.path)]

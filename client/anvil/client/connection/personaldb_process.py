@@ -21,7 +21,9 @@ _BOOTSTRAP: Final = "import sys; sys.path[:] = sys.argv[1:]; from anvil.personal
 """The child imports from the same directories as its parent, and so runs the same version of this package."""
 
 _BY_CLASS: Final[Mapping[str, type[errors.AnvilError]]] = {
+    "ConfirmationNeededError": errors.ConfirmationNeeded,
     "DamagedPayloadError": errors.DataLoss,
+    "DeclarationNeededError": errors.DeclarationNeeded,
     "GroupExistsError": errors.AlreadyExists,
     "Hopeless": errors.Unavailable,
     "UsageMistaken": errors.InvalidArgument,

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import secrets
 import tempfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property
@@ -31,6 +32,7 @@ from anvil.personaldb.format.schema import (
     tables_of,
     write_snapshot_schema,
 )
+from anvil.personaldb.format.sequences import raise_sequences, read_sequences
 from anvil.personaldb.format.tables import Tables, apply_agreed, in_transaction, opened
 from anvil.personaldb.format.values import name_of
 
@@ -108,6 +110,11 @@ class BaseCopy:
             self.database.executemany("INSERT OR REPLACE INTO _anvil_key VALUES (?, ?, ?)", rows)
             self._forget("keys")
 
+    @cached_property
+    def send_tag(self) -> str:
+        """A random value that tells this device's unsent changes from equal changes of another device."""
+        return self.state("send_tag") or secrets.token_urlsafe(9)
+
     def was_sent(self, number: int, payload_hash: str) -> bool:
         """From here, though no answer came. A request that seemed lost may arrive after later ones."""
         state = self._sent()
@@ -118,8 +125,8 @@ class BaseCopy:
         state = self._sent()
         former = [each for each in (state.get("sent_hash"), *_former(state)) if each not in (None, payload_hash)]
         values = {"sent_number": number, "sent_hash": payload_hash, "sent_former": json.dumps(former[:_FORMER_SENT])}
-        rows = [part for row in values.items() for part in row]
-        self.database.execute("INSERT OR REPLACE INTO _anvil_state VALUES (?, ?), (?, ?), (?, ?)", rows)
+        rows = [part for row in (*values.items(), ("send_tag", self.send_tag)) for part in row]
+        self.database.execute("INSERT OR REPLACE INTO _anvil_state VALUES (?, ?), (?, ?), (?, ?), (?, ?)", rows)
 
     def _sent(self) -> dict[str, Any]:
         return dict(list(self.database.execute("SELECT name, value FROM _anvil_state WHERE name LIKE 'sent%'")))
@@ -134,8 +141,8 @@ class BaseCopy:
         """They are equal now."""
         number, _ = self.head
         if (number, pages) != self.live_pages:
-            rows = ("live_entry", number, "live_pages", pages)
-            self.database.execute("INSERT OR REPLACE INTO _anvil_state VALUES (?, ?), (?, ?)", rows)
+            rows = ("live_entry", number, "live_pages", pages, "send_tag", None)
+            self.database.execute("INSERT OR REPLACE INTO _anvil_state VALUES (?, ?), (?, ?), (?, ?)", rows)
             self._forget("live_pages")
 
     @property
@@ -248,6 +255,8 @@ def make_base_copy(path: Path, name: str, group: str, first: Received) -> None:
         else:
             schema = read_document(first.payload)
             make_schema(database, schema, ("table",))
+            tables = tables_of(database)
+            raise_sequences(database, {name: number for name, number in schema.sequences if name in tables})
         database.execute(_OWN_TABLES)
         values = {"format": FORMAT, "name": name, "group": group, "schema": schema.document()}
         database.executemany("INSERT INTO _anvil_state VALUES (?, ?)", list(values.items()))
@@ -288,6 +297,7 @@ def copy_rows(database: apsw.Connection, agreed: BaseCopy) -> None:
     for name, table in agreed.tables.items():
         columns = ", ".join(map(name_of, table.columns))
         database.execute(f"INSERT INTO main.{name_of(name)} ({columns}) SELECT {columns} FROM agreed.{name_of(name)}")
+    raise_sequences(database, read_sequences(database, "agreed"))
     database.execute("COMMIT")
     database.execute("DETACH agreed")
 

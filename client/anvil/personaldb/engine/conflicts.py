@@ -45,8 +45,7 @@ class Conflict:
 
 def dropped_row(name: str, table: Table, row: Row, what: str) -> Conflict:
     """Return the conflict that keeps a whole row."""
-    key = tuple(row[place] for place in table.key)
-    return Conflict(name, key, what, dropped=dict(zip(table.columns, row, strict=True)))
+    return Conflict(name, table.key_of(row), what, dropped=dict(zip(table.columns, row, strict=True)))
 
 
 def add_conflicts(base: apsw.Connection, entry: int, conflicts: Iterable[Conflict]) -> None:

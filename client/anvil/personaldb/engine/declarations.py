@@ -1,14 +1,15 @@
-"""`Declarations`: what a user states about a schema change that the files alone leave ambiguous."""
+"""`Declarations`: what a user states about changes that the files alone leave ambiguous."""
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from anvil.personaldb.engine.errors import SyncError
-from anvil.personaldb.format.layout import Layout
+from anvil.personaldb.format.layout import Layout, layout_of
+from anvil.personaldb.format.schema import Schema
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,6 +22,47 @@ class Declarations:
     """Each is `TABLE.COLUMN=SQL`: the value for rows that have none in this NOT NULL column."""
     schema: Literal["mine", "theirs"] | None = None
     """Whose schema is the newer one, if both have changed."""
+    references: Sequence[str] = ()
+    """Each is `TABLE.COLUMN=PARENT`: the column holds row numbers of that table. Without `PARENT` it holds none."""
+    same_rows: Sequence[str] = ()
+    """The tables in which new rows of two devices are one row if they are equal or have the same unique value."""
+    distinct_rows: Sequence[str] = ()
+    """The tables in which equal new rows of two devices are two rows, even if they look like copies."""
+    allow_deletions: bool = False
+    """Whether the sync may delete most rows."""
+
+    def with_references(self, schema: Schema) -> Schema:
+        """Return the schema with the declared references whose names it has."""
+        found = (_reference(text, layout_of(schema)) for text in self.references)
+        parents = {(name, column): parent for name, column, parent in (*schema.references, *filter(None, found))}
+        return replace(schema, references=tuple(sorted((*name, parent) for name, parent in parents.items())))
+
+    def check_references(self, schema: Schema) -> None:
+        """Raise `SyncError` for a declared reference that is impossible in this schema."""
+        for text in self.references:
+            layout = layout_of(schema)
+            if (found := _reference(text, layout)) is None:
+                problem = f"write TABLE.COLUMN=PARENT with names of this file, whose tables are {', '.join(layout)}"
+            elif found[2] and not layout[found[2]].table.integer_key:
+                problem = f"{found[2]} has no INTEGER PRIMARY KEY, so its rows are never renumbered"
+            elif (found[0], (found[1],)) == (found[2], layout[found[0]].key):
+                problem = "a table's key cannot refer to itself"
+            elif any(found[1] in key.columns for key in layout[found[0]].foreign_keys):
+                problem = "the column has a foreign key, which needs no declaration"
+            else:
+                continue
+            raise SyncError(f"{flag('--reference', text)}: {problem}")
+
+    def check_tables(self, tables: Collection[str]) -> None:
+        """Raise `SyncError` unless the declarations about rows name some of these tables, each in one way."""
+        for option, names in (("--same-rows", self.same_rows), ("--distinct-rows", self.distinct_rows)):
+            for name in names:
+                if name not in tables:
+                    raise SyncError(
+                        f"{flag(option, name)}: name one of the tables {', '.join(tables)}. Nothing was sent"
+                    )
+                if name in self.same_rows and name in self.distinct_rows:
+                    raise SyncError(f"{name} has both --same-rows and --distinct-rows: give only one. Nothing was sent")
 
     def fill_for(self, table: str, column: str) -> str | None:
         """Return the SQL expression that is declared for a column."""
@@ -53,6 +95,15 @@ class Declarations:
 def flag(name: str, value: str) -> str:
     """Return a command-line flag that can be pasted into a shell."""
     return f"{name}{'=' if value.startswith('-') else ' '}{shlex.quote(value)}"
+
+
+def _reference(text: str, layout: Layout) -> tuple[str, str, str] | None:
+    for name, table in layout.items():
+        for column in table.columns:
+            parent = text.removeprefix(f"{name}.{column}=")
+            if parent != text and (not parent or parent in layout):
+                return name, column, parent
+    return None
 
 
 def _names(layout: Layout) -> Iterator[str]:

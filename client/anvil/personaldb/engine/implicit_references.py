@@ -1,14 +1,17 @@
-"""Columns that refer to rows of other tables though no foreign key says so, as most programs have them.
+"""Recognizes references by their names, because most programs declare no foreign keys.
 
-Such a column is named after the table: `note_id` refers to `notes`, or `app_note`. What browsers name otherwise is
-listed. Must not know: files, groups.
+`note_id` and `noteId` refer to `notes` or `app_note`, and `parent_id` refers to its own table. The columns that
+browsers name differently are listed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
+from anvil.personaldb.engine.column_names import snake_case
+from anvil.personaldb.format.lineage import Name
+from anvil.personaldb.format.schema import Schema
 from anvil.personaldb.format.tables import Reference, Tables
 
 _OF_BROWSERS: Final[Mapping[tuple[str, str], str]] = {
@@ -25,41 +28,45 @@ _OF_BROWSERS: Final[Mapping[tuple[str, str], str]] = {
 }
 
 
-def named_references(tables: Tables, declared: Collection[Reference]) -> list[Reference]:
-    """Besides those that are declared."""
-    known = {(reference.child, source) for reference in declared for source, _ in reference.columns}
+def named_references(tables: Tables, known: Collection[Name]) -> list[Reference]:
+    """Return the references that names imply, except for the columns that are `known`."""
+    names = {name: snake_case(name) for name in tables}
     return [
-        Reference(name, parent, ((column, tables[parent].columns[tables[parent].key[0]]),))
+        Reference(name, parent, ((column, tables[parent].number_column),))
         for name, table in tables.items()
         for column in table.columns
         if (name, column) not in known
-        and (parent := _OF_BROWSERS.get((name, column)) or _named_after(column, tables)) in tables
+        and (parent := _OF_BROWSERS.get((name, column)) or _named_after(column, names) or _own(name, column, tables))
+        in tables
         and tables[parent].integer_key
-        and (name, column) != (parent, tables[parent].columns[tables[parent].key[0]])
+        and (name, column) != (parent, tables[parent].number_column)
     ]
 
 
-def parents_first(tables: Tables, references: Sequence[Reference]) -> Iterator[str]:
-    """As far as they do not refer to each other."""
-    parents = {name: {one.parent for one in references if one.child == name} for name in tables}
-    waiting = list(tables)
-    while waiting:
-        free = [name for name in waiting if not parents[name].intersection(waiting) - {name}] or waiting[:1]
-        yield from free
-        waiting = [name for name in waiting if name not in free]
+def unexplained_columns(tables: Tables, schema: Schema, referring: Collection[Name]) -> Iterator[Name]:
+    """Yield the columns that are named like references, but whose table is neither known nor declared."""
+    known = {*referring, *((name, column) for name, column, _ in schema.references)}
+    for name, table in tables.items():
+        for place, column in enumerate(table.columns):
+            if (name, column) not in known and table.key != (place,) and snake_case(column).endswith("_id"):
+                yield name, column
 
 
-def _named_after(column: str, tables: Tables) -> str:
-    """The table whose name is the column's, or ends with it; empty where there is none, or where several may be."""
-    lower = column.lower()
-    if not lower.endswith("_id"):
+def _own(name: str, column: str, tables: Tables) -> str:
+    """Return the column's own table for `parent_id`, unless another column says which kind of row the parent is."""
+    if snake_case(column) != "parent_id":
         return ""
-    words = lower.removesuffix("_id").split("_")
-    for start in range(len(words)):
-        one = "_".join(words[start:])
-        names = {one, f"{one}s", f"{one}es", f"{one.removesuffix('y')}ies"}
-        exact = [name for name in tables if name.lower() in names]
-        found = exact or [name for name in tables if name.lower().endswith(tuple(f"_{each}" for each in names))]
-        if found:
+    return "" if {"parent_type", "parent_kind", "parent_table"} & set(map(snake_case, tables[name].columns)) else name
+
+
+def _named_after(column: str, tables: Mapping[str, str]) -> str:
+    """Return the one table whose name is the column's or ends with it, or "". `tables` has the names in snake case."""
+    *words, last = snake_case(column).split("_")
+    for start in range(len(words) if last == "id" else 0):
+        stems = {separator.join(words[start:]) for separator in ("_", "")}
+        forms = {form for one in stems for form in (one, f"{one}s", f"{one}es", f"{one.removesuffix('y')}ies")}
+        endings = tuple(f"_{form}" for form in forms)
+        exact = [name for name, snake in tables.items() if snake in forms or name.lower() in forms]
+        if found := exact or [name for name, snake in tables.items() if snake.endswith(endings)]:
             return found[0] if len(found) == 1 else ""
     return ""

@@ -7,9 +7,10 @@ sync goes on there. Must not know: where entries come from.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing
-from functools import cache, partial
+from dataclasses import replace
+from functools import cache
 from itertools import chain, groupby
 from pathlib import Path
 from typing import Final
@@ -21,14 +22,20 @@ from anvil.personaldb.engine.conflict_list import read_merge_marker
 from anvil.personaldb.engine.conflicts import Conflict, Policy, write_conflict
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.errors import SyncError
-from anvil.personaldb.engine.merge import Past, merge
+from anvil.personaldb.engine.evidence import AttachedFile
+from anvil.personaldb.engine.frameworks import RECORD_TABLES, recorded
+from anvil.personaldb.engine.merge import merge
+from anvil.personaldb.engine.merge_context import MergeContext, MergeHistory
 from anvil.personaldb.engine.migration_plan import Plan
 from anvil.personaldb.engine.rebase import rebasing
 from anvil.personaldb.engine.remote import Received
-from anvil.personaldb.engine.resurrected_rows import Place, returned_in
+from anvil.personaldb.engine.resurrected_rows import Place, inserted_in, returned_in
+from anvil.personaldb.format.conversion import renamed_references
 from anvil.personaldb.format.entries import Kind, read_statement
+from anvil.personaldb.format.layout import layout_of
 from anvil.personaldb.format.migration import Migration, read_migration
-from anvil.personaldb.format.schema import read_schema, tables_of
+from anvil.personaldb.format.schema import Schema, read_schema, tables_of
+from anvil.personaldb.format.sequences import raise_sequences, read_sequences
 from anvil.personaldb.format.tables import in_transaction, joined, opened
 
 _BATCH_BYTES: Final = 64 << 20
@@ -74,13 +81,33 @@ def take(
             received = _take_across_schemas(path, agreed, chain([new], later), policy, declarations)
         else:
             received = sum(map(_is_changeset, new))
+            declarations.check_tables(tables_of(live))
+            schema = declarations.with_references(_with_later_references(agreed.schema, new))
             for segment in _segments(new):
-                agreed.append(segment, _bring_in(path, agreed, segment, policy))
+                agreed.append(
+                    segment, _bring_in(path, agreed, schema, segment, policy=policy, declarations=declarations)
+                )
+        raise_sequences(live, read_sequences(agreed.database))
         if agreed.head[0] >= merged:
             live.execute("DROP TABLE IF EXISTS main._anvil_merged")
         return received
     finally:
         live.close()
+
+
+def _with_later_references(schema: Schema, entries: Sequence[Received]) -> Schema:
+    """Add the references that these entries declare, because they also hold for the changes before them."""
+    documents = (entry.payload for entry in entries if read_statement(entry.statement).kind is Kind.SCHEMA)
+    later = (reference for document in documents for reference in read_migration(document).schema.references)
+    return replace(schema, references=(*schema.references, *later))
+
+
+def _has_migrated(live: apsw.Connection, agreed: BaseCopy) -> bool:
+    """Return whether a framework has recorded a migration in the live file that the base copy lacks."""
+    if RECORD_TABLES.isdisjoint(tables_of(live)):
+        return False
+    here, base = (AttachedFile("main", layout_of(schema)) for schema in (read_schema(live), agreed.schema))
+    return any(recorded(live, here, table) - recorded(agreed.database, base, table) for table in RECORD_TABLES)
 
 
 def _spans_schemas(live: apsw.Connection, agreed: BaseCopy, entries: Sequence[Received]) -> bool:
@@ -102,6 +129,11 @@ def _take_across_schemas(
         for batch in batches:
             rebase.add(batch)
         first, last = agreed.head[0], rebase.theirs.head[0]
+        declarations.check_tables({**tables_of(live), **rebase.theirs.tables})
+        has_migrated = _has_migrated(live, agreed)
+
+        def payloads() -> Iterator[bytes]:
+            return (entry.payload for _, entry in rebase.theirs.entries(first) if _is_changeset(entry))
 
         def merge_changes(theirs: bytes, plan: Plan) -> list[Conflict]:
             names = {source.table: name for name, source in plan.origin_to_target.items()}
@@ -109,11 +141,19 @@ def _take_across_schemas(
             def renamed(places: Iterable[Place]) -> set[Place]:
                 return {(names[table], key) for table, key in places if table in names}
 
-            returned = returned_in(entry.payload for _, entry in rebase.theirs.entries(first) if _is_changeset(entry))
-            past = Past(
-                renamed(agreed.brought_back), renamed(returned), cache(lambda: renamed(agreed.changed_since_equal()))
+            history = MergeHistory(
+                renamed(agreed.brought_back),
+                renamed(returned_in(payloads())),
+                renamed(inserted_in(payloads())),
+                cache(lambda: renamed(agreed.changed_since_equal())),
+                has_migrated,
             )
-            return merge(live, tables_of(live), theirs, policy, past)
+            references = (
+                *renamed_references(rebase.theirs.schema, plan.theirs.to_target),
+                *renamed_references(declarations.with_references(plan.mine.schema), plan.mine.to_target),
+            )
+            schema = declarations.with_references(replace(plan.target, references=references))
+            return merge(MergeContext(live, schema, theirs, history, policy=policy, declarations=declarations))
 
         def work() -> list[Conflict]:
             conflicts = rebase.merge_into(live, declarations, merge_changes)
@@ -158,36 +198,36 @@ def _segments(entries: Sequence[Received]) -> Iterator[list[Received]]:
             yield from ([entry] for entry in found)
 
 
-def _bring_in(path: Path, agreed: BaseCopy, segment: Sequence[Received], policy: Policy) -> list[Conflict]:
-    """Into the live file."""
-    last = read_statement(segment[-1].statement).index
-    kind = read_statement(segment[0].statement).kind
-    if kind is not Kind.CHANGESET:
-        return []
-    payloads = [entry.payload for entry in segment]
-    theirs, past = joined(payloads), Past(agreed.brought_back, returned_in(payloads), cache(agreed.changed_since_equal))
-    merging = partial(merge, policy=policy, past=past)
-    return _merge(path, agreed, theirs, last, merging)
-
-
-def _merge(
-    path: Path, agreed: BaseCopy, theirs: bytes, number: int, merging: Callable[..., list[Conflict]]
+def _bring_in(
+    path: Path,
+    agreed: BaseCopy,
+    schema: Schema,
+    segment: Sequence[Received],
+    *,
+    policy: Policy,
+    declarations: Declarations,
 ) -> list[Conflict]:
-    if not theirs:
+    """Merge consecutive changesets into the live file."""
+    payloads = [entry.payload for entry in segment if _is_changeset(entry)]
+    if not (theirs := joined(payloads)):
         return []
-    live = open_live(path, agreed.path)
 
     def work() -> list[Conflict]:
-        if read_schema(live) != agreed.schema:
+        if read_schema(live) != schema:
             raise SyncError(f"a program changed the schema of {path} during the sync: sync again")
-        conflicts = merging(live, tables_of(live), theirs)
-        _mark(live, number, conflicts)
+        history = MergeHistory(
+            agreed.brought_back,
+            returned_in(payloads),
+            inserted_in(payloads),
+            cache(agreed.changed_since_equal),
+            _has_migrated(live, agreed),
+        )
+        conflicts = merge(MergeContext(live, schema, theirs, history, policy=policy, declarations=declarations))
+        _mark(live, read_statement(segment[-1].statement).index, conflicts)
         return conflicts
 
-    try:
+    with closing(open_live(path, agreed.path)) as live:
         return in_transaction(live, work)
-    finally:
-        live.close()
 
 
 def _mark(live: apsw.Connection, number: int, conflicts: Sequence[Conflict] = ()) -> None:

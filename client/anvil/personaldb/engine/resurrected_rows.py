@@ -37,6 +37,12 @@ def returned_in(changesets: Iterable[bytes]) -> set[Place]:
     return {place for change in _changes(changesets) if change.indirect and (place := _place(change))}
 
 
+def inserted_in(changesets: Iterable[bytes]) -> set[Place]:
+    """Return the numbered rows that are inserted as new rows, rather than brought back."""
+    new = (change for change in _changes(changesets) if change.op == "INSERT" and not change.indirect)
+    return {place for change in new if (place := _place(change))}
+
+
 def changed_in(changesets: Iterable[bytes]) -> set[Place]:
     """Rows that have a number."""
     return {place for change in _changes(changesets) if (place := _place(change))}

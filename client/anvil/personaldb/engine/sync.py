@@ -24,8 +24,9 @@ from anvil.personaldb.engine.base_copy import (
 from anvil.personaldb.engine.conflict_list import count_conflicts, start_reporting, take_unreported
 from anvil.personaldb.engine.conflicts import Conflict, Policy
 from anvil.personaldb.engine.declarations import Declarations
+from anvil.personaldb.engine.deletion_guard import check_age, check_changes, check_migration, remember_age
 from anvil.personaldb.engine.entry_checks import check_following
-from anvil.personaldb.engine.errors import AccessError, SyncError
+from anvil.personaldb.engine.errors import AccessError, DeclarationNeededError, SyncError
 from anvil.personaldb.engine.local_changes import find_changes
 from anvil.personaldb.engine.outgoing_migration import prepare_migration
 from anvil.personaldb.engine.pull import open_live, take
@@ -42,7 +43,8 @@ from anvil.personaldb.format.entries import (
     sha256,
 )
 from anvil.personaldb.format.schema import NotShareable, read_schema, tables_of
-from anvil.personaldb.format.tables import parts
+from anvil.personaldb.format.sequences import read_sequences
+from anvil.personaldb.format.tables import parts, tagged
 
 _ATTEMPTS: Final = 100
 """To submit, while others are always quicker."""
@@ -84,10 +86,11 @@ class SharedFile:
             live = open_live(self._path)
             try:
                 tables_of(live)
-                schema = read_schema(live)
+                schema = replace(read_schema(live), sequences=tuple(read_sequences(live).items()))
             finally:
                 live.close()
-            self._group.create(schema.document())
+            self._declarations.check_references(schema)
+            self._group.create(self._declarations.with_references(schema).document())
             self._join()
             return self._sync(Policy.MINE)
 
@@ -112,7 +115,8 @@ class SharedFile:
                 bring_back(self._path, agreed, self._group, moment, self._declarations)
             finally:
                 agreed.close()
-            return replace(self._sync(Policy.MINE), received=before.received, conflicts=before.conflicts)
+            confirmed = SharedFile(self._path, self._group, replace(self._declarations, allow_deletions=True))
+            return replace(confirmed._sync(Policy.MINE), received=before.received, conflicts=before.conflicts)
 
     def repair(self) -> Repair:
         """Upload damaged payloads again, then sync, withdraw an inapplicable schema and replace a damaged snapshot."""
@@ -147,13 +151,19 @@ class SharedFile:
             agreed.close()
 
     def watch(self, policy: Policy) -> Iterator[Report | SyncError]:
-        """Syncs whenever something changes here or in the group, without end. What fails is tried again."""
+        """Sync whenever the file or the group changes, without end. Failures are yielded and retried."""
         while True:
             try:
                 version = self._version()
-                report = self.sync(policy)
-                yield report
-                while version == self._version() and self._group.head().index == report.index:
+                try:
+                    report = self.sync(policy)
+                except DeclarationNeededError as question:
+                    yield question
+                    index = self._group.head().index
+                else:
+                    yield report
+                    index = report.index
+                while version == self._version() and self._group.head().index == index:
                     time.sleep(LOOK_SECONDS)
             except AccessError:
                 raise
@@ -185,9 +195,11 @@ class SharedFile:
         agreed = BaseCopy(beside(self._path))
         try:
             start_reporting(agreed)
+            self._check_file(agreed)
             for _ in range(_ATTEMPTS):
                 self._receive(agreed, report, policy)
-                if (sent := self._send(agreed)) is not None:
+                if (sent := self._send(agreed)) is not None and self._send_references(agreed):
+                    remember_age(self._path, agreed)
                     if sent:
                         self._make_snapshot_if_due(agreed)
                     report.sent_bytes, report.index = sent, agreed.head[0]
@@ -196,6 +208,17 @@ class SharedFile:
         finally:
             agreed.close()
         raise SyncError("others always sent their changes first: try again")
+
+    def _check_file(self, agreed: BaseCopy) -> None:
+        """Refuse a mistaken declaration or an old copy of the file before anything is merged into it."""
+        if not self._path.exists():
+            remember_age(self._path, agreed)
+            return
+        if self._declarations.references:
+            with closing(open_live(self._path)) as live:
+                self._declarations.check_references(read_schema(live))
+        if not self._declarations.allow_deletions:
+            check_age(self._path, agreed)
 
     def _receive(self, agreed: BaseCopy, report: Report, policy: Policy) -> None:
         while True:
@@ -249,23 +272,36 @@ class SharedFile:
         if found.schema != agreed.schema:
             return self._send_migration(agreed)
         if found.changes:
+            if not self._declarations.allow_deletions:
+                check_changes(self._path, agreed, found.changes)
             self._make_durable()
             if not self._restate_schema(agreed):
                 return None
         if len(found.changes) > MOST_AT_ONCE:
             return self._send_parts(agreed, found.changes)
-        if found.changes and not self._submit(agreed, Kind.CHANGESET, flagged(found.changes, agreed.brought_back)):
+        if found.changes and not self._submit_changes(agreed, found.changes):
             return None
         agreed.remember_live_pages(found.pages)
         return len(found.changes)
 
     def _send_migration(self, agreed: BaseCopy) -> int | None:
         migration = prepare_migration(self._path, agreed, self._declarations, MOST_AT_ONCE)
+        if not self._declarations.allow_deletions:
+            check_migration(self._path, agreed, migration, self._declarations.drops)
+        if migration.changes:
+            migration = replace(migration, changes=tagged(migration.changes, agreed.send_tag))
         self._make_durable()
         if not self._submit(agreed, Kind.SCHEMA, payload := migration.document()):
             return None
         rest = self._send(agreed)
         return None if rest is None else len(payload) + rest
+
+    def _send_references(self, agreed: BaseCopy) -> bool:
+        """Share newly declared references. Return False if the group has moved on meanwhile."""
+        self._declarations.check_references(agreed.schema)
+        schema = self._declarations.with_references(agreed.schema)
+        is_known = set(schema.references) <= set(agreed.schema.references)
+        return is_known or self._submit(agreed, Kind.SCHEMA, schema.document())
 
     def _restate_schema(self, agreed: BaseCopy) -> bool:
         """After a schema entry that everybody skips, tell the node which tables the group really has."""
@@ -281,7 +317,7 @@ class SharedFile:
 
     def _send_parts(self, agreed: BaseCopy, changes: bytes) -> int | None:
         for part in parts(changes, PART_BYTES):
-            if not self._submit(agreed, Kind.CHANGESET, flagged(part, agreed.brought_back)):
+            if not self._submit_changes(agreed, part):
                 return None
         rest = self._send(agreed)  # rows that were in each other's way
         return None if rest is None else len(changes) + rest
@@ -292,6 +328,9 @@ class SharedFile:
         for path in (self._path.with_name(self._path.name + "-wal"), self._path):
             with suppress(FileNotFoundError):
                 make_durable(path)
+
+    def _submit_changes(self, agreed: BaseCopy, changes: bytes) -> bool:
+        return self._submit(agreed, Kind.CHANGESET, tagged(flagged(changes, agreed.brought_back), agreed.send_tag))
 
     def _submit(self, agreed: BaseCopy, kind: Kind, payload: bytes) -> bool:
         index, previous = agreed.head

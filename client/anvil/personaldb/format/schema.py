@@ -15,6 +15,7 @@ import apsw
 
 from anvil.personaldb.format import full_text
 from anvil.personaldb.format.errors import NotShareable as NotShareable  # noqa: PLC0414 - exported from here too
+from anvil.personaldb.format.values import Row
 
 FORMAT: Final = 2
 """The newest format of schema documents. One that needs nothing from it is written in format 1."""
@@ -55,6 +56,14 @@ class Table:
     compares_loosely: bool
     """Whether SQL may take different values for equal: 1 and 1.0 in a column without affinity, or under a collation."""
 
+    @property
+    def number_column(self) -> str:
+        """The first column of the primary key, which holds the row's number if the key is an integer."""
+        return self.columns[self.key[0]]
+
+    def key_of(self, row: Row) -> Row:
+        return tuple(row[place] for place in self.key)
+
 
 @dataclass(frozen=True, slots=True)
 class Schema:
@@ -66,6 +75,8 @@ class Schema:
     """Declared by users: a table, a column, and the table that it refers to, or "" for none. The file has no copy."""
     former_names: tuple[tuple[str, str, str], ...] = field(default=(), compare=False)
     """A table, a column or "" for the table itself, and a name that it had. The latest renames come first."""
+    sequences: tuple[tuple[str, int], ...] = field(default=(), compare=False)
+    """In a group's first schema, the highest number that each AUTOINCREMENT table had used."""
 
     def document(self) -> bytes:
         fields = {
@@ -75,6 +86,7 @@ class Schema:
             "application_id": self.application_id,
             **({"references": self.references} if self.references else {}),
             **({"former_names": self.former_names} if self.former_names else {}),
+            **({"sequences": self.sequences} if self.sequences else {}),
         }
         return json.dumps(fields, ensure_ascii=False, separators=(",", ":")).encode()
 
@@ -88,7 +100,9 @@ def read_document(data: bytes) -> Schema:
         statements = tuple((str(kind), str(name), str(sql)) for kind, name, sql in fields["statements"])
         declared = tuple((str(name), str(column), str(parent)) for name, column, parent in fields.get("references", ()))
         formers = tuple((str(name), str(column), str(old)) for name, column, old in fields.get("former_names", ()))
-        return Schema(statements, int(fields["user_version"]), int(fields["application_id"]), declared, formers)
+        sequences = tuple((str(name), int(number)) for name, number in fields.get("sequences", ()))
+        versions = int(fields["user_version"]), int(fields["application_id"])
+        return Schema(statements, *versions, declared, formers, sequences)
     except (KeyError, TypeError, ValueError, OverflowError, RecursionError) as error:
         if isinstance(error, NotShareable):
             raise

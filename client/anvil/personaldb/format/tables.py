@@ -49,7 +49,7 @@ class Change(NamedTuple):
     def key(self, table: Table) -> Row:
         row = self.new if self.old is None else self.old
         assert row is not None, "a change has one of them at least"
-        return tuple(row[place] for place in table.key)
+        return table.key_of(row)
 
 
 class Reference(NamedTuple):
@@ -202,6 +202,11 @@ def parts(changeset: bytes, most: int) -> Iterator[bytes]:
     if size:
         yield builder.output()
     builder.close()
+
+
+def tagged(changeset: bytes, tag: str) -> bytes:
+    """Return a changeset with the same effect and another hash. The tag is the header of a table without changes."""
+    return b"T\1\1" + tag.encode() + b"\0" + changeset
 
 
 def changes_in(changeset: bytes) -> list[Change]:

@@ -1,0 +1,25 @@
+"""Recognizes the roles of columns by the naming conventions of common frameworks."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+_WORD_START: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])")
+_TIMESTAMP: Final = re.compile(r"((date|last)_)?(created|inserted|updated|modified)(_(at|on|date|time))?")
+_IDENTIFIER: Final = re.compile(r".*id_?|id_.*|(.*_)?(pk|key|n|no|nr|num|number|seq)")
+
+
+def snake_case(name: str) -> str:
+    """Return `note_id` for `noteId`, `NoteID` and `NOTE_ID`."""
+    return _WORD_START.sub("_", name).lower()
+
+
+def is_timestamp(column: str) -> bool:
+    """Return whether a column records when its row was created or changed."""
+    return _TIMESTAMP.fullmatch(snake_case(column)) is not None
+
+
+def is_identifier(column: str) -> bool:
+    """Return whether a key is named like a row number, rather than like data such as `year` or `version`."""
+    return _IDENTIFIER.fullmatch(snake_case(column)) is not None

@@ -1,0 +1,28 @@
+"""Lists the references that the merges of a file follow, without the network."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.engine.implicit_references import unexplained_columns
+from anvil.personaldb.engine.row_references import Basis, find_references, referring_columns
+
+
+def list_references(path: Path) -> list[dict[str, Any]]:
+    """Return the references as programs receive them in JSON, and the columns that only look like references."""
+    with closing(BaseCopy(beside(path))) as base:
+        found = find_references(base.database, base.schema)
+        rows = [
+            (one.child, source, one.parent, str(basis)) for one, basis in found.items() for source, _ in one.columns
+        ]
+        rows += [(name, column, "", Basis.DECLARED) for name, column, parent in base.schema.references if not parent]
+        rows += [
+            (*name, "", "unknown") for name in unexplained_columns(base.tables, base.schema, referring_columns(found))
+        ]
+    return [
+        {"table": name, "column": column, "parent": parent or None, "basis": basis}
+        for name, column, parent, basis in sorted(rows)
+    ]
