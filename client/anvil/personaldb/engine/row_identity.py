@@ -60,7 +60,11 @@ def identify_new_rows(context: MergeContext, name: str, pending: Collection[str]
             is_equal = other is not None and matcher.is_equal(comparable, other)
             if twin is None and is_declared and is_equal:
                 twin = number
-            if twin in unmatched and (is_declared or matcher.is_equal(comparable, unmatched[twin])):
+            if (
+                twin is not None
+                and twin in unmatched
+                and (is_declared or matcher.is_equal(comparable, unmatched[twin]))
+            ):
                 result.same[number] = twin
                 del unmatched[twin]
             elif number in theirs or (number in used and not is_back):
