@@ -26,6 +26,8 @@ class Hit:
     snippet: Sequence[Part]
     labels: Mapping[str, str]
     """Its tags and metadata."""
+    partial: str
+    """If only part of the object's text is indexed: what is missing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +53,7 @@ class IndexState:
     failed: Mapping[str, str]
     """Some of those without words, and why."""
     fields_only: bool
+    more_failed: bool
 
 
 def search(
@@ -68,7 +71,7 @@ def search(
         raise
     wanted = parse_tree(typed.text, any_word=any_word).terms if typed.text else ()
     return Found(
-        [_hit(each, wanted) for each in page["hits"]],
+        [_hit(each, wanted, page.get("word_forms", ())) for each in page["hits"]],
         page["next_token"] or "",
         page["incomplete"],
         any_word,
@@ -93,6 +96,7 @@ def index_of(objects: BucketObjects) -> IndexState | None:
         found["suffix"],
         dict(found["failed"]),
         found.get("fields_only", False),
+        "next_after" in found or "incomplete" in found,
     )
 
 
@@ -101,11 +105,12 @@ def make_index(objects: BucketObjects, language: str) -> None:
     objects.ask("PUT", query=_INDEX, body=json.dumps({"language": language}).encode())
 
 
-def _hit(found: Mapping[str, Any], wanted: Sequence[Term]) -> Hit:
+def _hit(found: Mapping[str, Any], wanted: Sequence[Term], word_forms: Sequence[str]) -> Hit:
     return Hit(
         found["key"],
         found["size"],
         datetime.fromisoformat(found["modified"]),
-        marked(found.get("snippet", ""), wanted),
+        marked(found.get("snippet", ""), wanted, word_forms),
         {**found.get("metadata", {}), **found.get("tags", {})},
+        found.get("partial", ""),
     )

@@ -19,6 +19,8 @@ SNIPPET: Final = 240
 """The length of a snippet in characters."""
 _BEFORE: Final = 60
 """Up to this many of them precede the first match."""
+_PADDING: Final = re.compile(r"[ \t\u00a0]{2,}")
+"""Indentation and the padding of tables would use up the length of a snippet."""
 
 
 class Scan(NamedTuple):
@@ -29,6 +31,12 @@ class Scan(NamedTuple):
     @property
     def words_to_stem(self) -> set[str]:
         return {word.unfolded for word in self.candidates.values()}
+
+
+class Snippet(NamedTuple):
+    text: str
+    word_forms: set[str]
+    """The folded words of the text that match only by their stem."""
 
 
 class _Match(NamedTuple):
@@ -49,18 +57,24 @@ class SnippetCutter:
         # Most stemmers only change the end of a word. Those for Arabic, Indonesian and Irish also remove prefixes.
         patterns |= {f"^{re.escape(stem[0])}|{re.escape(stem[:3])}" for stem in stems}
         self._may_match = re.compile("|".join(patterns)).search
+        self._stems = frozenset(stems)
+        self._typed = frozenset(word.text for word in words)
         self.needs_stems = bool(stems)
 
     def scan(self, body: str) -> Scan:
+        body = _PADDING.sub(" ", body)
         candidates: dict[int, Token] = {}
+        stop = len(body)
         for token in tokens(body):
+            if token.start >= stop:
+                break
             if self._may_match(token.text):
                 candidates[token.position] = token
                 if len(self._phrases) == 1 and _phrase_start(self._phrases[0], candidates, token) is not None:
-                    break
+                    stop = min(stop, token.start + SNIPPET)
         return Scan(body, candidates)
 
-    def cut(self, scan: Scan, stems: Stems, *, is_beginning: bool = True) -> str:
+    def cut(self, scan: Scan, stems: Stems, *, is_beginning: bool = True) -> Snippet:
         """Return one line of plain text. `is_beginning` says whether the scanned text begins the document."""
         body = scan.body
         start, end = self._best_span(self._matches(scan.candidates, stems))
@@ -69,7 +83,10 @@ class SnippetCutter:
             begin = body.find(" ", begin, start) + 1 or begin
         cut = body[begin : begin + SNIPPET]
         line = " ".join((cut if cut.isprintable() else "".join(map(_printable, cut))).split())
-        return f"{'' if is_beginning and not begin else '…'}{line}{'…' if begin + SNIPPET < len(body) else ''}"
+        text = f"{'' if is_beginning and not begin else '…'}{line}{'…' if begin + SNIPPET < len(body) else ''}"
+        shown = (token for token in scan.candidates.values() if begin <= token.start < begin + SNIPPET)
+        forms = {token.text for token in shown if self._stems & {token.text, *stems.get(token.unfolded, ())}}
+        return Snippet(text, forms - self._typed)
 
     def _matches(self, candidates: Mapping[int, Token], stems: Stems) -> list[_Match]:
         matches = []

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from dataplane.contracts import ObjectVersion
 from dataplane.indexes.compiled_query import CompiledQuery, CompiledTerm, compile_query, words_to_stem
 from dataplane.indexes.languages import NO_LANGUAGE
-from dataplane.indexes.snippets import SnippetCutter
+from dataplane.indexes.snippets import Snippet, SnippetCutter
 from dataplane.indexes.text_query import TextQuery
 from dataplane.metadata.database.replica import Reads
 from dataplane.metadata.indexes.excerpt_rows import Excerpt, read_excerpts
@@ -21,10 +21,10 @@ AT_ONCE: Final = 100
 
 
 class HitTexts(NamedTuple):
-    """Both are by key."""
-
     snippets: dict[str, str]
     partial: dict[str, str]
+    """Snippets and these notes are by key."""
+    word_forms: set[str]
 
 
 class TextReader:
@@ -48,14 +48,16 @@ class TextReader:
         """Return the texts of the hits. Snippets show the compiled `terms` of `text`."""
         # Snippets are always cut with the current analysis.
         cutter = SnippetCutter(compile_query(text.tree).terms if index.format == 1 else terms)
-        texts = HitTexts({}, {})
+        texts = HitTexts({}, {}, set())
         for start in range(0, len(hits), AT_ONCE):
             excerpts = await read_excerpts(self._reads, index, hits[start : start + AT_ONCE], terms)
-            texts.snippets.update(zip(excerpts, await self._cut(index, cutter, [*excerpts.values()]), strict=True))
+            snippets = await self._cut(index, cutter, [*excerpts.values()])
+            texts.snippets.update(zip(excerpts, (snippet.text for snippet in snippets), strict=True))
+            texts.word_forms.update(*(snippet.word_forms for snippet in snippets))
             texts.partial.update((key, excerpt.detail) for key, excerpt in excerpts.items() if excerpt.detail)
         return texts
 
-    async def _cut(self, index: TextIndex, cutter: SnippetCutter, excerpts: Sequence[Excerpt]) -> list[str]:
+    async def _cut(self, index: TextIndex, cutter: SnippetCutter, excerpts: Sequence[Excerpt]) -> list[Snippet]:
         scans = await asyncio.to_thread(lambda: [cutter.scan(excerpt.body) for excerpt in excerpts])
         words = {word for scan in scans for word in scan.words_to_stem} if cutter.needs_stems else set()
         stems = await self._stemmer.stems(index.language, words)

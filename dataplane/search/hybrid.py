@@ -60,6 +60,7 @@ class HybridSearch:
             texts = await reader_of_texts.of_hits(self.text_index, query.text, terms, without)
             by_words.snippets.update(texts.snippets)
             by_words.partial.update(texts.partial)
+            by_words.word_forms.update(texts.word_forms)
         return replace(
             by_words,
             hits=best,

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from dataplane.errors import InvalidArgument
 from dataplane.indexes.filters import EVERYTHING
 from dataplane.indexes.texts import Reason
 from dataplane.metadata.database.replica import Reads
@@ -21,15 +22,19 @@ AT_ONCE: Final = 500
 """The notes that are judged together. The caller may be allowed to read few of them."""
 
 
-class Report(NamedTuple):
-    files: list[FileNote]
+class FilePage(NamedTuple):
+    files: dict[str, str]
+    """What is missing and why, by key."""
     next_after: str | None
     """The `after` of the next page, or None if there is none."""
-    counts: dict[Reason, int]
-    """Files by reason, among the first `COUNTED` documents. Only a first page has them."""
-    counts_complete: bool
-    incomplete: bool = False
+    incomplete: bool
     """Whether the page ended at the limit on judged files, so that more may follow although it is not full."""
+
+
+class Counts(NamedTuple):
+    reasons: dict[Reason, int]
+    complete: bool
+    """False if the index has more than the `COUNTED` documents that were looked at."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,19 +44,25 @@ class Reporter:
     may_read: MayRead
     max_judged: int
 
-    async def report(self, reason: Reason | None, after: str, limit: int) -> Report:
-        files, incomplete = await self.files(reason, after, limit + 1)
-        page = files[:limit]
-        next_after = page[-1].key if page and (incomplete or len(files) > limit) else None
-        if after:
-            return Report(page, next_after, {}, counts_complete=False, incomplete=incomplete)
+    async def page(self, reason: str = "", after: str = "") -> FilePage:
+        """Return files with this reason, or by default with any reason that is a failure. Raises `InvalidArgument`."""
+        if reason not in ("", *Reason):
+            raise InvalidArgument("reason", reason[:64], f"it must be one of {', '.join(Reason)}")
+        if "\0" in after:
+            raise InvalidArgument("after", ascii(after[:64]), "it must be a key, such as `next_after` of the last page")
+        files, incomplete = await self._files(Reason(reason) if reason else None, after, LISTED + 1)
+        page = files[:LISTED]
+        next_after = page[-1].key if page and (incomplete or len(files) > LISTED) else None
+        return FilePage({note.key: note.detail for note in page}, next_after, incomplete)
+
+    async def counts(self) -> Counts:
         notes, complete = await read_first_notes(self.reads, self.index, documents=COUNTED)
         counts: Counter[Reason] = Counter()
         for start in range(0, len(notes), AT_ONCE):
             counts.update(note.reason for note in await self._readable(notes[start : start + AT_ONCE]))
-        return Report(page, next_after, dict(counts), complete, incomplete)
+        return Counts(dict(counts), complete)
 
-    async def files(self, reason: Reason | None, after: str, limit: int) -> tuple[list[FileNote], bool]:
+    async def _files(self, reason: Reason | None, after: str, limit: int) -> tuple[list[FileNote], bool]:
         """Return up to `limit` files, and whether the limit on judged files ended the list early."""
         found: list[FileNote] = []
         for _ in range(0, self.max_judged, AT_ONCE):

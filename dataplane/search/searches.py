@@ -15,7 +15,6 @@ from dataplane.contracts import BucketRecord, ObjectVersion
 from dataplane.errors import IndexNotReady, InvalidArgument, NoTextIndex
 from dataplane.indexes.object_fields import described
 from dataplane.indexes.text_query import TextQuery
-from dataplane.indexes.texts import Reason
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.replica import Reads
 from dataplane.metadata.indexes.document_labels import FOREIGN, WITH_ACL
@@ -28,7 +27,7 @@ from dataplane.search import notices
 from dataplane.search.facets import COUNTED, facets_document
 from dataplane.search.fence import Fence
 from dataplane.search.hit_texts import HitTexts, TextReader
-from dataplane.search.index_report import LISTED, Report, Reporter
+from dataplane.search.index_report import Reporter
 from dataplane.search.names import names_of
 from dataplane.search.notices import Notice
 from dataplane.search.page_token import PageTokens
@@ -57,6 +56,8 @@ class Page:
     notices: Sequence[Notice] = ()
     partial: dict[str, str] = field(default_factory=dict)
     """By key, for hits whose text is indexed only in part: what is missing."""
+    word_forms: set[str] = field(default_factory=set)
+    """The folded words of the snippets that match only by their stem."""
 
     def document(self) -> dict[str, Any]:
         hits = [described(version, with_tags=self.with_tags) for version in self.hits]
@@ -68,6 +69,8 @@ class Page:
         page: dict[str, Any] = {"hits": hits, "next_token": self.next_token, "incomplete": self.incomplete}
         if self.names_only:
             page["names_only"] = True
+        if self.word_forms:
+            page["word_forms"] = sorted(self.word_forms)
         if self.notices:
             page["notices"] = [notice._asdict() for notice in self.notices]
         return page if self.facets is None else {**page, "facets": self.facets}
@@ -125,7 +128,7 @@ class Searches:
         """Return a page whose `next_token` is still the unsigned place."""
         index = await self.indexes.of_bucket(bucket.id)
         names = names_of(self._reads, bucket, index, query, listed=walk.reader.listed, place=place)
-        texts = HitTexts({}, {})
+        texts = HitTexts({}, {}, set())
         matches: list[Match] = []
         cut = False
         said: list[Notice] = []
@@ -151,9 +154,8 @@ class Searches:
             facets = facets_document(counted.hits, query.facets, complete=complete)
         incomplete = found.incomplete or (cut and found.place is None)
         said += names.notices(found)
-        return Page(
-            found.hits, found.place, incomplete, walk.with_tags, texts.snippets, facets, names.only, said, texts.partial
-        )
+        page = Page(found.hits, found.place, incomplete, walk.with_tags, texts.snippets, facets, names.only, said)
+        return replace(page, partial=texts.partial, word_forms=texts.word_forms)
 
     async def index(self, bucket: BucketRecord) -> TextIndex:
         """Raises `NoTextIndex`."""
@@ -169,16 +171,9 @@ class Searches:
             raise NoTextIndex(bucket.name, has_fields=True)
         return index
 
-    async def failures(self, index: TextIndex, may_read: MayRead) -> dict[str, str]:
-        """Return the first readable files whose text a search may miss, and why, by key."""
-        files, _ = await Reporter(self._reads, index, may_read, self._bounds.judged).files(None, "", LISTED)
-        return {note.key: note.detail for note in files}
-
-    async def report(
-        self, index: TextIndex, may_read: MayRead, *, reason: Reason | None = None, after: str = "", limit: int = LISTED
-    ) -> Report:
-        """Return a page of the readable files with this reason, or by default with any reason that is a failure."""
-        return await Reporter(self._reads, index, may_read, self._bounds.judged).report(reason, after, limit)
+    def report(self, index: TextIndex, may_read: MayRead) -> Reporter:
+        """Return the report on the readable files whose text the index lacks."""
+        return Reporter(self._reads, index, may_read, self._bounds.judged)
 
     async def _ready_index(self, bucket: BucketRecord, query: Query) -> TextIndex:
         is_fresh = query.fresh or query.after is not None

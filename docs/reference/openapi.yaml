@@ -6147,7 +6147,10 @@ components:
           description: If the filter names any.
         snippet:
           type: string
-          description: Plain text around the first word that was found.
+          description: Plain text from the place that matches best.
+        partial:
+          type: string
+          description: 'If only part of the object''s text is indexed: what is missing.'
       required:
       - content_type
       - etag
@@ -6165,6 +6168,7 @@ components:
         metadata: {}
         tags: {}
         snippet: ''
+        partial: ''
     IamGroup:
       type: object
       description: 'Mix into the serializer of a request, before its base. What replies
@@ -8641,6 +8645,11 @@ components:
         names_only:
           type: boolean
           description: The text was searched in names, not in contents.
+        word_forms:
+          type: array
+          items:
+            type: string
+          description: Words of the snippets that match by their stem.
         notices:
           type: array
           items:
@@ -8661,6 +8670,7 @@ components:
           metadata: {}
           tags: {}
           snippet: ''
+          partial: ''
         next_token: null
         incomplete: false
         facets:
@@ -8668,6 +8678,8 @@ components:
           counted: 0
           complete: false
         names_only: false
+        word_forms:
+        - ''
         notices:
         - code: ''
           message: ''

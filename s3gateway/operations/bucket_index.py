@@ -22,14 +22,21 @@ async def get_search_index(call: Call) -> Response:
     """What it holds, whether it is ready, and why documents have no words."""
     searches = searches_of(call)
     index = await searches.index(call.bucket)
-    return json_response(
-        {
-            **index.definition.document(),
-            "state": "ready" if index.generation else "building",
-            "rebuilding": bool(index.generation and index.building),
-            "failed": await searches.failures(index, readable_by(call)),
-        }
-    )
+    query, report = call.request.query, searches.report(index, readable_by(call))
+    page = await report.page(query.get("reason"), query.get("after"))
+    document = {
+        **index.definition.document(),
+        "state": "ready" if index.generation else "building",
+        "rebuilding": bool(index.generation and index.building),
+        "failed": page.files,
+    }
+    if page.next_after is not None:
+        document["next_after"] = page.next_after
+    if page.incomplete:
+        document["incomplete"] = True
+    if "counts" in query:
+        document["counts"] = (await report.counts())._asdict()
+    return json_response(document)
 
 
 async def delete_search_index(call: Call) -> Response:

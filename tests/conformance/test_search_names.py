@@ -66,14 +66,17 @@ def test_keys_outside_the_index_follow_its_hits(s3_node: S3Node, s3: Any, bucket
     assert keys(app, bucket, "cat", names_only=True) == {"a/cat.txt", "b/cat.jpg", "b/cat.txt"}
 
 
-def test_the_command_says_what_it_leaves_out(
-    s3_node: S3Node, s3: Any, bucket: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    app = s3_node.main
+def sign_commands_as(app: App, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("AWS_ENDPOINT_URL", app.url)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", app.access_key)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", app.secret_key)
     monkeypatch.setenv("AWS_REGION", app.region)
+
+
+def test_the_command_says_what_it_leaves_out(
+    s3_node: S3Node, s3: Any, bucket: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sign_commands_as(s3_node.main, monkeypatch)
 
     def search(*arguments: str) -> tuple[int, str]:
         output, errors = StringIO(), StringIO()
@@ -87,6 +90,29 @@ def test_the_command_says_what_it_leaves_out(
     count, said = search("cat")
     assert count == 3 and said.startswith("Only names were searched")
     assert search("--where=modified>=2026") == (3, "")
+
+
+def test_the_command_lists_every_file_without_text(
+    s3_node: S3Node, s3: Any, bucket: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sign_commands_as(s3_node.main, monkeypatch)
+    names = [f"{number:03}.bin" for number in range(101)]
+    for name in names:
+        s3.put_object(Bucket=bucket, Key=name, Body=bytes(range(8)))
+    make_index(s3_node.main, bucket)
+
+    def show(*arguments: str) -> tuple[list[str], str]:
+        output, errors = StringIO(), StringIO()
+        call_command("index_show", f"s3://{bucket}", *arguments, stdout=output, stderr=errors)
+        shown = json.loads(output.getvalue())
+        assert shown["counts"] == {"reasons": {"binary": 101}, "complete": True}
+        return [*shown["failed"]], errors.getvalue()
+
+    assert show() == ([], "")
+    assert show("--reason=binary") == (names[:100], "These are the first 100 files. Use --all for the rest.\n")
+    assert show("--reason=binary", "--all") == (names, "")
+    for wrong in ("reason=boring", "after=%00"):
+        assert s3_node.main.raw("GET", f"/{bucket}", f"searchIndex&{wrong}").status == 400
 
 
 def test_a_date_stands_for_its_whole_day(s3_node: S3Node, s3: Any, bucket: str) -> None:

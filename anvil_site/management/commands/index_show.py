@@ -8,6 +8,7 @@ from typing import Any
 
 from anvil_site.management.s3_requests import ask, bucket_and_prefix, caller_of_environment
 from control.management.command import AnvilCommand
+from dataplane.indexes.texts import Reason
 
 
 class Command(AnvilCommand):
@@ -15,8 +16,23 @@ class Command(AnvilCommand):
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("target", metavar="s3://BUCKET")
+        parser.add_argument(
+            "--reason",
+            choices=[reason.value for reason in Reason],
+            help="list the files with this reason (default: all reasons but binary, picture and empty)",
+        )
+        parser.add_argument("--all", action="store_true", help="list all of these files, not only the first 100")
 
     def handle(self, *_: Any, **given: Any) -> None:
         bucket, _prefix = bucket_and_prefix(given["target"])
-        found = ask(caller_of_environment(), "GET", bucket, {"searchIndex": ""})
+        caller, query = caller_of_environment(), {"searchIndex": "", "reason": given["reason"] or ""}
+        found = page = ask(caller, "GET", bucket, {**query, "counts": ""})
+        while (after := page.pop("next_after", None)) and given["all"]:
+            page.pop("incomplete", None)
+            page = ask(caller, "GET", bucket, {**query, "after": after})
+            found["failed"] |= page["failed"]
         self.stdout.write(json.dumps(found, indent=2, ensure_ascii=False))
+        if after:
+            self.stderr.write(f"These are the first {len(found['failed'])} files. Use --all for the rest.", str)
+        elif page.get("incomplete"):
+            self.stderr.write("The list ended among files that you may not read. Use an app that may read them.", str)

@@ -174,4 +174,5 @@ def _as_json(hit: Mapping[str, Any]) -> str:
 
 def _as_text(hit: Mapping[str, Any]) -> str:
     snippet = f"\n    {printable(hit['snippet'])}" if "snippet" in hit else ""
-    return f"{hit['modified']}  {hit['size']:>12}  {printable(hit['key'])}{snippet}"
+    partial = f"\n    (indexed in part: {printable(hit['partial'])})" if "partial" in hit else ""
+    return f"{hit['modified']}  {hit['size']:>12}  {printable(hit['key'])}{snippet}{partial}"

@@ -127,9 +127,11 @@ class Hit:
 
     object: ObjectInfo
     snippet: str = ""
-    """Plain text around the first word that was found."""
+    """Plain text from the place that matches best."""
     tags: Mapping[str, str] = field(default_factory=dict)
     """Where `where` asks for tags."""
+    partial: str = ""
+    """If only part of the object's text is indexed: what is missing."""
 
     @property
     def key(self) -> str:
@@ -157,6 +159,8 @@ class IndexInfo:
     """Whether it has no words."""
     language: str = ""
     """By which words are stemmed."""
+    more_failed: bool = False
+    """Whether `failed` may lack some documents. `anvil index show --all` lists all of them."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -67,7 +67,8 @@ class HitSerializer(serializers.Serializer[Any]):
     storage_class = serializers.CharField()
     metadata = serializers.DictField(child=serializers.CharField(), required=False)
     tags = serializers.DictField(child=serializers.CharField(), required=False, help_text="If the filter names any.")
-    snippet = serializers.CharField(required=False, help_text="Plain text around the first word that was found.")
+    snippet = serializers.CharField(required=False, help_text="Plain text from the place that matches best.")
+    partial = serializers.CharField(required=False, help_text="If only part of the object's text is indexed: what is missing.")
 
 
 class FacetsSerializer(serializers.Serializer[Any]):
@@ -90,6 +91,9 @@ class SearchAnswerSerializer(serializers.Serializer[Any]):
     incomplete = serializers.BooleanField(help_text="The page is not full, and there may be more hits.")
     facets = FacetsSerializer(required=False, help_text="Of all pages, on the first one.")
     names_only = serializers.BooleanField(required=False, help_text="The text was searched in names, not in contents.")
+    word_forms = serializers.ListField(
+        child=serializers.CharField(), required=False, help_text="Words of the snippets that match by their stem."
+    )
     notices = NoticeSerializer(many=True, required=False, help_text="What the search did not cover, and what to do.")
 
 

@@ -59,6 +59,7 @@ class SearchServicer(search_pb2_grpc.SearchServiceServicer):
         for version in page.hits:
             shown = described(version, with_tags=page.with_tags)
             hit = response.hits.add(snippet=page.snippets.get(version.key, ""), tags=shown.get("tags"))
+            hit.partial = page.partial.get(version.key, "")
             describe_object(hit.object, request.bucket, version)
             if "metadata" not in shown:
                 hit.object.metadata.clear()
@@ -93,7 +94,9 @@ class SearchServicer(search_pb2_grpc.SearchServiceServicer):
             except NoTextIndex:
                 raise NoSuchResource("text index of the bucket", request.bucket) from None
             message = _message(admitted.bucket, index)
-            for key, reason in (await admitted.searches.failures(index, admitted.may_read)).items():
+            page = await admitted.searches.report(index, admitted.may_read).page()
+            message.more_failed = page.incomplete or page.next_after is not None
+            for key, reason in page.files.items():
                 message.failed.add(key=key, reason=reason)
             return message
 

@@ -27,7 +27,7 @@ from google.protobuf import struct_pb2 as google_dot_protobuf_dot_struct__pb2
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n dataplane/native/v1/search.proto\x12\x08\x61nvil.v1\x1a!dataplane/native/v1/objects.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe5\x02\n\rSearchRequest\x12\x0e\n\x06\x62ucket\x18\x01 \x01(\t\x12\x0e\n\x06prefix\x18\x02 \x01(\t\x12\x0e\n\x06suffix\x18\x03 \x01(\t\x12\x0c\n\x04text\x18\x04 \x01(\t\x12\'\n\x06\x66ilter\x18\x05 \x01(\x0b\x32\x17.google.protobuf.Struct\x12\r\n\x05\x66resh\x18\x06 \x01(\x08\x12\x11\n\tpage_size\x18\x07 \x01(\x05\x12\x12\n\npage_token\x18\x08 \x01(\t\x12\x10\n\x08order_by\x18\t \x01(\t\x12\x12\n\ndescending\x18\n \x01(\x08\x12\x0e\n\x06\x66\x61\x63\x65ts\x18\x0b \x03(\t\x12\r\n\x05\x61\x66ter\x18\x0c \x01(\t\x12\x1c\n\x04near\x18\r \x01(\x0b\x32\x0e.anvil.v1.Near\x12\x10\n\x08\x61ny_word\x18\x0e \x01(\x08\x12\x10\n\x08semantic\x18\x0f \x01(\x08\x12\x12\n\nnames_only\x18\x10 \x01(\x08\x12\x1c\n\x14names_while_building\x18\x11 \x01(\x08\"%\n\x04Near\x12\r\n\x05index\x18\x01 \x01(\t\x12\x0e\n\x06vector\x18\x02 \x03(\x02\"\xb2\x01\n\x0eSearchResponse\x12\x1b\n\x04hits\x18\x01 \x03(\x0b\x32\r.anvil.v1.Hit\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\x12\n\nincomplete\x18\x03 \x01(\x08\x12\x1f\n\x06\x66\x61\x63\x65ts\x18\x04 \x03(\x0b\x32\x0f.anvil.v1.Facet\x12\x12\n\nnames_only\x18\x05 \x01(\x08\x12!\n\x07notices\x18\x06 \x03(\x0b\x32\x10.anvil.v1.Notice\"\'\n\x06Notice\x12\x0c\n\x04\x63ode\x18\x01 \x01(\t\x12\x0f\n\x07message\x18\x02 \x01(\t\"N\n\x05\x46\x61\x63\x65t\x12\r\n\x05\x66ield\x18\x01 \x01(\t\x12$\n\x06values\x18\x02 \x03(\x0b\x32\x14.anvil.v1.FacetValue\x12\x10\n\x08\x63omplete\x18\x03 \x01(\x08\"*\n\nFacetValue\x12\r\n\x05value\x18\x01 \x01(\t\x12\r\n\x05\x63ount\x18\x02 \x01(\x03\"\x8c\x01\n\x03Hit\x12 \n\x06object\x18\x01 \x01(\x0b\x32\x10.anvil.v1.Object\x12%\n\x04tags\x18\x02 \x03(\x0b\x32\x17.anvil.v1.Hit.TagsEntry\x12\x0f\n\x07snippet\x18\x03 \x01(\t\x1a+\n\tTagsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\xb5\x02\n\x05Index\x12\x0e\n\x06\x62ucket\x18\x01 \x01(\t\x12\x0e\n\x06prefix\x18\x02 \x01(\t\x12\x0e\n\x06suffix\x18\x03 \x01(\t\x12.\n\ncreated_at\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\r\n\x05ready\x18\x05 \x01(\x08\x12\x10\n\x08\x62uilding\x18\x06 \x01(\x08\x12(\n\x06\x66\x61iled\x18\x07 \x03(\x0b\x32\x18.anvil.v1.FailedDocument\x12+\n\x06\x66ields\x18\x08 \x03(\x0b\x32\x1b.anvil.v1.Index.FieldsEntry\x12\x13\n\x0b\x66ields_only\x18\t \x01(\x08\x12\x10\n\x08language\x18\n \x01(\t\x1a-\n\x0b\x46ieldsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"-\n\x0e\x46\x61iledDocument\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x0e\n\x06reason\x18\x02 \x01(\t\"\xd4\x01\n\x12\x43reateIndexRequest\x12\x0e\n\x06\x62ucket\x18\x01 \x01(\t\x12\x0e\n\x06prefix\x18\x02 \x01(\t\x12\x0e\n\x06suffix\x18\x03 \x01(\t\x12\x38\n\x06\x66ields\x18\x04 \x03(\x0b\x32(.anvil.v1.CreateIndexRequest.FieldsEntry\x12\x13\n\x0b\x66ields_only\x18\x05 \x01(\x08\x12\x10\n\x08language\x18\x06 \x01(\t\x1a-\n\x0b\x46ieldsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"!\n\x0fGetIndexRequest\x12\x0e\n\x06\x62ucket\x18\x01 \x01(\t\";\n\x12ListIndexesRequest\x12\x11\n\tpage_size\x18\x01 \x01(\x05\x12\x12\n\npage_token\x18\x02 \x01(\t\"P\n\x13ListIndexesResponse\x12 \n\x07indexes\x18\x01 \x03(\x0b\x32\x0f.anvil.v1.Index\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"$\n\x12\x44\x65leteIndexRequest\x12\x0e\n\x06\x62ucket\x18\x01 \x01(\t\"\x15\n\x13\x44\x65leteIndexResponse2\xda\x02\n\rSearchService\x12;\n\x06Search\x12\x17.anvil.v1.SearchRequest\x1a\x18.anvil.v1.SearchResponse\x12<\n\x0b\x43reateIndex\x12\x1c.anvil.v1.CreateIndexRequest\x1a\x0f.anvil.v1.Index\x12\x36\n\x08GetIndex\x12\x19.anvil.v1.GetIndexRequest\x1a\x0f.anvil.v1.Index\x12J\n\x0bListIndexes\x12\x1c.anvil.v1.ListIndexesRequest\x1a\x1d.anvil.v1.ListIndexesResponse\x12J\n\x0b\x44\x65leteIndex\x12\x1c.anvil.v1.DeleteIndexRequest\x1a\x1d.anvil.v1.DeleteIndexResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n dataplane/native/v1/search.proto\x12\x08\x61nvil.v1\x1a!dataplane/native/v1/objects.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe5\x02\n\rSearchRequest\x12\x0e\n\x06\x62ucket\x18\x01 \x01(\t\x12\x0e\n\x06prefix\x18\x02 \x01(\t\x12\x0e\n\x06suffix\x18\x03 \x01(\t\x12\x0c\n\x04text\x18\x04 \x01(\t\x12\'\n\x06\x66ilter\x18\x05 \x01(\x0b\x32\x17.google.protobuf.Struct\x12\r\n\x05\x66resh\x18\x06 \x01(\x08\x12\x11\n\tpage_size\x18\x07 \x01(\x05\x12\x12\n\npage_token\x18\x08 \x01(\t\x12\x10\n\x08order_by\x18\t \x01(\t\x12\x12\n\ndescending\x18\n \x01(\x08\x12\x0e\n\x06\x66\x61\x63\x65ts\x18\x0b \x03(\t\x12\r\n\x05\x61\x66ter\x18\x0c \x01(\t\x12\x1c\n\x04near\x18\r \x01(\x0b\x32\x0e.anvil.v1.Near\x12\x10\n\x08\x61ny_word\x18\x0e \x01(\x08\x12\x10\n\x08semantic\x18\x0f \x01(\x08\x12\x12\n\nnames_only\x18\x10 \x01(\x08\x12\x1c\n\x14names_while_building\x18\x11 \x01(\x08\"%\n\x04Near\x12\r\n\x05index\x18\x01 \x01(\t\x12\x0e\n\x06vector\x18\x02 \x03(\x02\"\xb2\x01\n\x0eSearchResponse\x12\x1b\n\x04hits\x18\x01 \x03(\x0b\x32\r.anvil.v1.Hit\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\x12\n\nincomplete\x18\x03 \x01(\x08\x12\x1f\n\x06\x66\x61\x63\x65ts\x18\x04 \x03(\x0b\x32\x0f.anvil.v1.Facet\x12\x12\n\nnames_only\x18\x05 \x01(\x08\x12!\n\x07notices\x18\x06 \x03(\x0b\x32\x10.anvil.v1.Notice\"\'\n\x06Notice\x12\x0c\n\x04\x63ode\x18\x01 \x01(\t\x12\x0f\n\x07message\x18\x02 \x01(\t\"N\n\x05\x46\x61\x63\x65t\x12\r\n\x05\x66ield\x18\x01 \x01(\t\x12$\n\x06values\x18\x02 \x03(\x0b\x32\x14.anvil.v1.FacetValue\x12\x10\n\x08\x63omplete\x18\x03 \x01(\x08\"*\n\nFacetValue\x12\r\n\x05value\x18\x01 \x01(\t\x12\r\n\x05\x63ount\x18\x02 \x01(\x03\"\x9d\x01\n\x03Hit\x12 \n\x06object\x18\x01 \x01(\x0b\x32\x10.anvil.v1.Object\x12%\n\x04tags\x18\x02 \x03(\x0b\x32\x17.anvil.v1.Hit.TagsEntry\x12\x0f\n\x07snippet\x18\x03 \x01(\t\x12\x0f\n\x07partial\x18\x04 \x01(\t\x1a+\n\tTagsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\xca\x02\n\x05Index\x12\x0e\n\x06\x62ucket\x18\x01 \x01(\t\x12\x0e\n\x06prefix\x18\x02 \x01(\t\x12\x0e\n\x06suffix\x18\x03 \x01(\t\x12.\n\ncreated_at\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\r\n\x05ready\x18\x05 \x01(\x08\x12\x10\n\x08\x62uilding\x18\x06 \x01(\x08\x12(\n\x06\x66\x61iled\x18\x07 \x03(\x0b\x32\x18.anvil.v1.FailedDocument\x12+\n\x06\x66ields\x18\x08 \x03(\x0b\x32\x1b.anvil.v1.Index.FieldsEntry\x12\x13\n\x0b\x66ields_only\x18\t \x01(\x08\x12\x10\n\x08language\x18\n \x01(\t\x12\x13\n\x0bmore_failed\x18\x0b \x01(\x08\x1a-\n\x0b\x46ieldsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"-\n\x0e\x46\x61iledDocument\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x0e\n\x06reason\x18\x02 \x01(\t\"\xd4\x01\n\x12\x43reateIndexRequest\x12\x0e\n\x06\x62ucket\x18\x01 \x01(\t\x12\x0e\n\x06prefix\x18\x02 \x01(\t\x12\x0e\n\x06suffix\x18\x03 \x01(\t\x12\x38\n\x06\x66ields\x18\x04 \x03(\x0b\x32(.anvil.v1.CreateIndexRequest.FieldsEntry\x12\x13\n\x0b\x66ields_only\x18\x05 \x01(\x08\x12\x10\n\x08language\x18\x06 \x01(\t\x1a-\n\x0b\x46ieldsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"!\n\x0fGetIndexRequest\x12\x0e\n\x06\x62ucket\x18\x01 \x01(\t\";\n\x12ListIndexesRequest\x12\x11\n\tpage_size\x18\x01 \x01(\x05\x12\x12\n\npage_token\x18\x02 \x01(\t\"P\n\x13ListIndexesResponse\x12 \n\x07indexes\x18\x01 \x03(\x0b\x32\x0f.anvil.v1.Index\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"$\n\x12\x44\x65leteIndexRequest\x12\x0e\n\x06\x62ucket\x18\x01 \x01(\t\"\x15\n\x13\x44\x65leteIndexResponse2\xda\x02\n\rSearchService\x12;\n\x06Search\x12\x17.anvil.v1.SearchRequest\x1a\x18.anvil.v1.SearchResponse\x12<\n\x0b\x43reateIndex\x12\x1c.anvil.v1.CreateIndexRequest\x1a\x0f.anvil.v1.Index\x12\x36\n\x08GetIndex\x12\x19.anvil.v1.GetIndexRequest\x1a\x0f.anvil.v1.Index\x12J\n\x0bListIndexes\x12\x1c.anvil.v1.ListIndexesRequest\x1a\x1d.anvil.v1.ListIndexesResponse\x12J\n\x0b\x44\x65leteIndex\x12\x1c.anvil.v1.DeleteIndexRequest\x1a\x1d.anvil.v1.DeleteIndexResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -53,29 +53,29 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_FACETVALUE']._serialized_start=845
   _globals['_FACETVALUE']._serialized_end=887
   _globals['_HIT']._serialized_start=890
-  _globals['_HIT']._serialized_end=1030
-  _globals['_HIT_TAGSENTRY']._serialized_start=987
-  _globals['_HIT_TAGSENTRY']._serialized_end=1030
-  _globals['_INDEX']._serialized_start=1033
-  _globals['_INDEX']._serialized_end=1342
-  _globals['_INDEX_FIELDSENTRY']._serialized_start=1297
-  _globals['_INDEX_FIELDSENTRY']._serialized_end=1342
-  _globals['_FAILEDDOCUMENT']._serialized_start=1344
-  _globals['_FAILEDDOCUMENT']._serialized_end=1389
-  _globals['_CREATEINDEXREQUEST']._serialized_start=1392
-  _globals['_CREATEINDEXREQUEST']._serialized_end=1604
-  _globals['_CREATEINDEXREQUEST_FIELDSENTRY']._serialized_start=1297
-  _globals['_CREATEINDEXREQUEST_FIELDSENTRY']._serialized_end=1342
-  _globals['_GETINDEXREQUEST']._serialized_start=1606
-  _globals['_GETINDEXREQUEST']._serialized_end=1639
-  _globals['_LISTINDEXESREQUEST']._serialized_start=1641
-  _globals['_LISTINDEXESREQUEST']._serialized_end=1700
-  _globals['_LISTINDEXESRESPONSE']._serialized_start=1702
-  _globals['_LISTINDEXESRESPONSE']._serialized_end=1782
-  _globals['_DELETEINDEXREQUEST']._serialized_start=1784
-  _globals['_DELETEINDEXREQUEST']._serialized_end=1820
-  _globals['_DELETEINDEXRESPONSE']._serialized_start=1822
-  _globals['_DELETEINDEXRESPONSE']._serialized_end=1843
-  _globals['_SEARCHSERVICE']._serialized_start=1846
-  _globals['_SEARCHSERVICE']._serialized_end=2192
+  _globals['_HIT']._serialized_end=1047
+  _globals['_HIT_TAGSENTRY']._serialized_start=1004
+  _globals['_HIT_TAGSENTRY']._serialized_end=1047
+  _globals['_INDEX']._serialized_start=1050
+  _globals['_INDEX']._serialized_end=1380
+  _globals['_INDEX_FIELDSENTRY']._serialized_start=1335
+  _globals['_INDEX_FIELDSENTRY']._serialized_end=1380
+  _globals['_FAILEDDOCUMENT']._serialized_start=1382
+  _globals['_FAILEDDOCUMENT']._serialized_end=1427
+  _globals['_CREATEINDEXREQUEST']._serialized_start=1430
+  _globals['_CREATEINDEXREQUEST']._serialized_end=1642
+  _globals['_CREATEINDEXREQUEST_FIELDSENTRY']._serialized_start=1335
+  _globals['_CREATEINDEXREQUEST_FIELDSENTRY']._serialized_end=1380
+  _globals['_GETINDEXREQUEST']._serialized_start=1644
+  _globals['_GETINDEXREQUEST']._serialized_end=1677
+  _globals['_LISTINDEXESREQUEST']._serialized_start=1679
+  _globals['_LISTINDEXESREQUEST']._serialized_end=1738
+  _globals['_LISTINDEXESRESPONSE']._serialized_start=1740
+  _globals['_LISTINDEXESRESPONSE']._serialized_end=1820
+  _globals['_DELETEINDEXREQUEST']._serialized_start=1822
+  _globals['_DELETEINDEXREQUEST']._serialized_end=1858
+  _globals['_DELETEINDEXRESPONSE']._serialized_start=1860
+  _globals['_DELETEINDEXRESPONSE']._serialized_end=1881
+  _globals['_SEARCHSERVICE']._serialized_start=1884
+  _globals['_SEARCHSERVICE']._serialized_end=2230
 # @@protoc_insertion_point(module_scope)

@@ -87,7 +87,7 @@ class Region:
         return [hit.key for hit in (await search.page(self.bucket, parse_query({"text": text}), reader)).hits]
 
     async def failures(self) -> dict[str, str]:
-        return await self.searches.failures(await self.searches.index(self.bucket), all_of_them)
+        return (await self.searches.report(await self.searches.index(self.bucket), all_of_them).page()).files
 
 
 @pytest.fixture

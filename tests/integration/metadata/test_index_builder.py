@@ -175,7 +175,7 @@ async def test_failures_of_others_hide_none(
         return [version.key in keys[-2:] for version in versions]
 
     searches = Searches(store.pool, "s")
-    assert [*await searches.failures(await searches.index(bucket), last_ones)] == keys[-2:]
+    assert [*(await searches.report(await searches.index(bucket), last_ones).page()).files] == keys[-2:]
 
 
 async def test_a_fresh_search_waits_until_lost_changes_are_indexed(

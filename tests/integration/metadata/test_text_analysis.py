@@ -72,6 +72,7 @@ async def test_words_match_by_stem_and_phrases_as_written(bucket: IndexedBucket,
     }.items():  # fmt: skip
         assert await bucket.found(text) == [f"{key}.txt" for key in expected], text
     assert "walruses paid invoices" in (await bucket.page("invoice walrus")).snippets["1.txt"]
+    assert (await bucket.page("run invoice")).document()["word_forms"] == ["invoices", "running"]
     assert [hit.key for hit in (await bucket.page("invoices")).hits] == ["1.txt", "2.txt"], "the typed form comes first"
 
 
@@ -120,8 +121,7 @@ async def test_files_without_text_are_found_by_their_keys_and_reported(bucket: I
         return [version.key != "own.bin" for version in versions]
 
     index = await bucket.searches.index(bucket.record)
-    assert (await bucket.searches.report(index, read_all)).files == []
-    first = await bucket.searches.report(index, all_but_own, reason=Reason.BINARY, limit=1)
-    assert (first.files[0].key, first.counts, first.counts_complete) == ("cats.bin", {Reason.BINARY: 2}, True)
-    second = await bucket.searches.report(index, all_but_own, reason=Reason.BINARY, after=first.next_after or "")
-    assert ([note.key for note in second.files], second.next_after) == (["dog.bin"], None)
+    assert (await bucket.searches.report(index, read_all).page()).files == {}
+    report = bucket.searches.report(index, all_but_own)
+    assert await report.counts() == ({Reason.BINARY: 2}, True)
+    assert [*(await report.page("binary")).files] == ["cats.bin", "dog.bin"]

@@ -63,7 +63,7 @@ def lease_info(message: pb.Lease) -> Lease:
 
 
 def search_hit(message: pb.Hit) -> Hit:
-    return Hit(object_info(message.object), message.snippet, dict(message.tags))
+    return Hit(object_info(message.object), message.snippet, dict(message.tags), message.partial)
 
 
 def index_info(message: pb.Index) -> IndexInfo:
@@ -78,6 +78,7 @@ def index_info(message: pb.Index) -> IndexInfo:
         failed={each.key: each.reason for each in message.failed},
         fields_only=message.fields_only,
         language=message.language,
+        more_failed=message.more_failed,
     )
 
 

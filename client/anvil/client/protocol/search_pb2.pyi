@@ -100,7 +100,7 @@ class FacetValue(_message.Message):
     def __init__(self, value: _Optional[str] = ..., count: _Optional[int] = ...) -> None: ...
 
 class Hit(_message.Message):
-    __slots__ = ("object", "tags", "snippet")
+    __slots__ = ("object", "tags", "snippet", "partial")
     class TagsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -111,13 +111,15 @@ class Hit(_message.Message):
     OBJECT_FIELD_NUMBER: _ClassVar[int]
     TAGS_FIELD_NUMBER: _ClassVar[int]
     SNIPPET_FIELD_NUMBER: _ClassVar[int]
+    PARTIAL_FIELD_NUMBER: _ClassVar[int]
     object: _objects_pb2.Object
     tags: _containers.ScalarMap[str, str]
     snippet: str
-    def __init__(self, object: _Optional[_Union[_objects_pb2.Object, _Mapping]] = ..., tags: _Optional[_Mapping[str, str]] = ..., snippet: _Optional[str] = ...) -> None: ...
+    partial: str
+    def __init__(self, object: _Optional[_Union[_objects_pb2.Object, _Mapping]] = ..., tags: _Optional[_Mapping[str, str]] = ..., snippet: _Optional[str] = ..., partial: _Optional[str] = ...) -> None: ...
 
 class Index(_message.Message):
-    __slots__ = ("bucket", "prefix", "suffix", "created_at", "ready", "building", "failed", "fields", "fields_only", "language")
+    __slots__ = ("bucket", "prefix", "suffix", "created_at", "ready", "building", "failed", "fields", "fields_only", "language", "more_failed")
     class FieldsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -135,6 +137,7 @@ class Index(_message.Message):
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     FIELDS_ONLY_FIELD_NUMBER: _ClassVar[int]
     LANGUAGE_FIELD_NUMBER: _ClassVar[int]
+    MORE_FAILED_FIELD_NUMBER: _ClassVar[int]
     bucket: str
     prefix: str
     suffix: str
@@ -145,7 +148,8 @@ class Index(_message.Message):
     fields: _containers.ScalarMap[str, str]
     fields_only: bool
     language: str
-    def __init__(self, bucket: _Optional[str] = ..., prefix: _Optional[str] = ..., suffix: _Optional[str] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., ready: _Optional[bool] = ..., building: _Optional[bool] = ..., failed: _Optional[_Iterable[_Union[FailedDocument, _Mapping]]] = ..., fields: _Optional[_Mapping[str, str]] = ..., fields_only: _Optional[bool] = ..., language: _Optional[str] = ...) -> None: ...
+    more_failed: bool
+    def __init__(self, bucket: _Optional[str] = ..., prefix: _Optional[str] = ..., suffix: _Optional[str] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., ready: _Optional[bool] = ..., building: _Optional[bool] = ..., failed: _Optional[_Iterable[_Union[FailedDocument, _Mapping]]] = ..., fields: _Optional[_Mapping[str, str]] = ..., fields_only: _Optional[bool] = ..., language: _Optional[str] = ..., more_failed: _Optional[bool] = ...) -> None: ...
 
 class FailedDocument(_message.Message):
     __slots__ = ("key", "reason")

@@ -31,7 +31,7 @@ def test_passages_have_every_word_within_their_limits(text: str) -> None:
 
 def snippet(query: str, body: str) -> str:
     cutter = SnippetCutter(compile_query(parse_tree(query)).terms)
-    return cutter.cut(cutter.scan(body), {})
+    return cutter.cut(cutter.scan(body), {}).text
 
 
 def test_snippets_are_one_line_of_plain_text() -> None:
