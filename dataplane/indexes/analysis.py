@@ -23,6 +23,8 @@ MAX_WORD: Final = 64
 """A longer word is represented by this many characters from its beginning."""
 MAX_JOINED_PARTS: Final = 4
 """Up to this many adjacent parts of a word in a key are also found when they are typed as one word."""
+_MAX_WORD_PIECES: Final = 2_048
+"""A new word begins after this many marks and groups of letters. No key or query has so many."""
 
 # Thai, Lao, Myanmar and Khmer without their digits and punctuation; radicals, kana, Hangul and Han.
 _DENSE: Final = (
@@ -159,9 +161,11 @@ def _patterns() -> _Patterns:
     """Compile the patterns on first use. Python's `\\w` lacks combining marks, and listing them takes some time."""
     marks = _mark_ranges()
     letter = f"[^\\W_{_APOSTROPHES}{_DENSE}]"
-    dense = f"[{_DENSE}]++(?:[{INVISIBLE}]*+(?:{_LINE_BREAK})?[{_DENSE}]++)*"
+    # Each repetition of a group costs the regex engine about 200 bytes, so none may repeat without a limit. A dense run
+    # therefore extends lazily to the first of its characters that no other follows.
+    dense = f"[{_DENSE}]++(?s:.*?)(?<=[{_DENSE}])(?![{INVISIBLE}]*+(?:{_LINE_BREAK})?[{_DENSE}])"
     joint = f"(?:\u00ad{_LINE_BREAK}|[{INVISIBLE}]*+)"
-    word = f"{letter}++(?:{joint}(?:{letter}++|(?![{_DENSE}])[{marks}]))*"
+    word = f"{letter}++(?:{joint}(?:{letter}++|(?![{_DENSE}])[{marks}])){{0,{_MAX_WORD_PIECES}}}"
     syllable = "[\u1100-\u115f][\u1160-\u11a7][\u11a8-\u11ff]?|[\uac00-\ud7a3][\u11a8-\u11ff]?"
     return _Patterns(
         re.compile(f"(?P<dense>{dense})|{word}"),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tracemalloc
 import unicodedata
 
 import pytest
@@ -87,3 +88,16 @@ def test_a_long_word_is_cut(letter: str) -> None:
 )
 def test_words_of_a_key(key: str, expected: str) -> None:
     assert {token.text for token in key_tokens(key)} == set(expected.split())
+
+
+@pytest.mark.parametrize("piece", ["合\n", "a\u0301", "a\u00ad"])
+def test_a_text_without_spaces_needs_little_memory(piece: str) -> None:
+    text = piece * 100_000
+    next(tokens(piece))  # The first use compiles the patterns.
+    tracemalloc.start()
+    try:
+        next(tokens(text))
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < 4 << 20
