@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections import defaultdict
+from collections import defaultdict, deque
 from collections.abc import AsyncGenerator, Coroutine, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -28,7 +28,7 @@ from dataplane.leases.state import HeldLease
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.indexes.changed_keys import NAME, ChangedKeys
 from dataplane.metadata.indexes.document_rows import Document, add_documents, write_documents
-from dataplane.metadata.indexes.entry_rows import Entry, add_entries, entries_of
+from dataplane.metadata.indexes.entry_rows import add_entries, entries_of
 from dataplane.metadata.indexes.format_fence import FormatFence
 from dataplane.metadata.indexes.index_rows import IndexRows, TextIndex
 from dataplane.metadata.indexes.passage_rows import StoredPassage, put_passages
@@ -56,8 +56,11 @@ WRITERS: Final = 2
 """Transactions of a walk side by side: while the database takes in some documents, others are read."""
 FIRST_KEY: Final = "\x01"
 """No key is less. From when an index has reached it on, it follows the changes of its bucket."""
-WALK_PAGES: Final = 8
-"""Of a new index, before the journal has its turn again."""
+TURN_SECONDS: Final = 3.0
+"""After this time a walk starts no further portion, so that the changes of all buckets are indexed in between."""
+PORTION_BYTES: Final = 4 << 20
+COUNTED_BYTES: Final = 1 << 20
+"""An object counts with at most this size towards a portion, because most large objects have little or no text."""
 REMAINS_AT_ONCE: Final = 5_000
 
 
@@ -74,7 +77,6 @@ class Walked(NamedTuple):
     """The next objects of a new index."""
 
     found: Sequence[ObjectVersion]
-    entries: Sequence[Entry]
     reached: str
     """With them it has all keys before this one."""
 
@@ -87,6 +89,7 @@ class IndexDocuments:
         self._pool = pool
         self._words = words or DatabaseWords(pool)
         self._has_run = False
+        self._last_walked = 0
         self._embeds = embeds
         self._texts = DocumentTexts(objects, file_texts())
         self._analysis = DocumentAnalysis(Stemmer(pool), with_sequences=self._words.needs_sequences)
@@ -135,8 +138,13 @@ class IndexDocuments:
             building = [each for each in indexes if each.building]
             if not building:
                 break
-            for index in building:
-                await self._walk(lease, index)
+            # After an upgrade or a restore all indexes are built at once. They share a turn, and go first in rotation.
+            deadline = time.monotonic() + TURN_SECONDS
+            for index in sorted(building, key=lambda each: each.id <= self._last_walked):
+                await self._walk(lease, index, deadline)
+                self._last_walked = index.id
+                if time.monotonic() >= deadline:
+                    break
         await self._words.remove_remains()
         while await self._indexes.remove_remains(lease, limit=REMAINS_AT_ONCE):
             pass
@@ -157,7 +165,7 @@ class IndexDocuments:
             )
         return True
 
-    async def _walk(self, lease: HeldLease, index: TextIndex) -> None:
+    async def _walk(self, lease: HeldLease, index: TextIndex, deadline: float) -> None:
         """Some pages of a generation that is being built. What changes meanwhile comes by the journal."""
         search = RowSearch(self._pool, index.bucket_id, EVERYTHING, suffix=index.definition.suffix)
         content_bytes = 0 if index.definition.fields_only else BYTES_AT_ONCE
@@ -170,35 +178,39 @@ class IndexDocuments:
         if keys is None:
             await self._words.complete()
             return await self._indexes.complete(lease, index)
-        # None is left for the next walk: before it, the journal may remove some of its objects.
-        stretches: asyncio.Queue[Walked | None] = asyncio.Queue(1)
 
-        async def look(rest: KeyRange | None) -> None:
-            for _ in range(WALK_PAGES):
-                if rest is None:
-                    break
-                stretch = await next_of(rest)
-                reached = rest.stop if stretch.next_start is None else stretch.next_start
-                rest = rest.rest(reached)
-                await stretches.put(Walked(stretch.found, entries_of(index, stretch.found), reached))
-            await stretches.put(None)
+        async def look(rest: KeyRange) -> Walked:
+            stretch = await next_of(rest)
+            return Walked(stretch.found, rest.stop if stretch.next_start is None else stretch.next_start)
 
-        async def add() -> None:
-            while walked := await stretches.get():
-                await self._add(lease, index, walked)
+        walked = await look(keys)
+        while (rest := keys.rest(walked.reached)) is not None:
+            # A page that was read ahead is not kept for the next turn: the journal may remove some of its objects.
+            ahead = asyncio.create_task(look(rest))
+            try:
+                await self._add(lease, index, walked, deadline)
+                walked = await ahead
+            finally:
+                await end(ahead)
+            if time.monotonic() >= deadline:
+                return None
+        return await self._add(lease, index, walked, deadline)
 
-        return await _side_by_side(look(keys), add())
+    async def _add(self, lease: HeldLease, index: TextIndex, walked: Walked, deadline: float) -> None:
+        """Add portions to the new generation until the deadline, and at least one.
 
-    async def _add(self, lease: HeldLease, index: TextIndex, walked: Walked) -> None:
-        """To the new generation. At the end one transaction writes alone, so that the lease can be renewed after it."""
-        (found, entries, reached), generation = walked, index.building
+        At the end one transaction writes alone, so that the lease can be renewed after it.
+        """
+        generation = index.building
         assert generation is not None, "only what is being built is walked"
-        waiting = _portions(() if index.definition.fields_only else found)
-        await _side_by_side(*(self._build(lease, index, waiting) for _ in range(WRITERS)))
+        waiting = deque(() if index.definition.fields_only else walked.found)
+        portions = _portions(waiting, deadline)
+        await _side_by_side(*(self._build(lease, index, portions) for _ in range(WRITERS)))
+        entries = entries_of(index, walked.found[: len(walked.found) - len(waiting)])
 
         async def conclude(connection: Connection) -> None:
             await add_entries(connection, index, generation, entries)
-            await self._indexes.reach(connection, index=index, key=reached)
+            await self._indexes.reach(connection, index=index, key=waiting[0].key if waiting else walked.reached)
 
         await write_under(self._pool, lease, conclude, what="a text index")
 
@@ -292,5 +304,14 @@ async def _side_by_side(*works: Coroutine[Any, Any, None]) -> None:
         await end(*tasks)
 
 
-def _portions(versions: Sequence[ObjectVersion]) -> Iterator[Sequence[ObjectVersion]]:
-    return (versions[start : start + AT_ONCE] for start in range(0, len(versions), AT_ONCE))
+def _portions(waiting: deque[ObjectVersion], deadline: float) -> Iterator[Sequence[ObjectVersion]]:
+    """Take portions from the front of `waiting` until the deadline has passed."""
+    while waiting:
+        portion: list[ObjectVersion] = []
+        size = 0
+        while waiting and len(portion) < AT_ONCE and size < PORTION_BYTES:
+            portion.append(waiting.popleft())
+            size += min(portion[-1].size, COUNTED_BYTES)
+        yield portion
+        if time.monotonic() >= deadline:
+            return

@@ -117,6 +117,26 @@ async def test_a_build_goes_on_where_a_killed_one_was(
     assert there == [(0,)]
 
 
+async def test_a_long_build_does_not_hold_up_other_indexes(
+    store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(index_documents, "TURN_SECONDS", 0)
+    monkeypatch.setattr(index_documents, "PORTION_BYTES", 1)
+    monkeypatch.setattr(index_documents, "WALKED_AT_ONCE", 4)
+    large, small = make_bucket(regional_url), make_bucket(regional_url)
+    keys = [f"{number}.txt" for number in range(7)]
+    for bucket, names in ((large, keys), (small, ["a.txt"])):
+        for key in names:
+            await store.put(bucket, make_inline(bucket, key, b"text"))
+        await Searches(store.pool, "s").indexes.put(bucket, IndexDefinition(fields={"size": FieldKind.NUMBER}))
+    with pytest.raises(Killed):
+        await build(store, regional_url, Objects(stops_at=keys[3]))
+    assert await found(store, small, "txt") == ["a.txt"]
+    await build(store, regional_url, Objects())
+    assert await found(store, large, "txt") == keys
+    assert [hit.key for hit in (await page(store, large, order_by="size")).hits] == keys
+
+
 async def test_a_build_reads_what_does_not_fit_in_memory_at_once(
     store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
