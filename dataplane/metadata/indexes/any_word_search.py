@@ -23,6 +23,7 @@ LONGER: Final = 0.4
 """How much it counts against a document that it has more words: 0 not at all, 1 as many times as it has more."""
 
 _WEIGHED: Final = " + ".join(f"%(weight{place})s::float8 * {rank_by(f'group{place}')}" for place in range(len(WEIGHTS)))
+ANY_WORD: Final = f"({_WEIGHED}) / power(length(words), {LONGER}::float8)"
 
 HAVING = statement(
     f"""
@@ -41,10 +42,9 @@ HAVING = statement(
 class AnyWordSearch(DocumentSearch):
     """Of a text with `any_word`. `among_readable` must be asked first: `to_judge` goes by what it has learnt."""
 
-    rank = f"({_WEIGHED}) / power(length(words), {LONGER}::float8)"
-
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
+        self._rank = ANY_WORD
         self._weigh([int(term.is_stop_word) for term in self._text.terms], 1)
 
     async def among_readable(self, ranges: Ranges) -> Matches:

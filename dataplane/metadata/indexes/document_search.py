@@ -60,6 +60,8 @@ def rank_by(parameter: str, normalization: int = 0) -> str:
 
 ALL_WORDS: Final = f"{rank_by('text', 1)} + {rank_by('lexemes', 1)}"
 """PostgreSQL ranks a conjunction by how close its words are, and a disjunction by how often they occur."""
+_ALL_WORDS_IN_FORMAT_1: Final = rank_by("text", 1)
+"""Page tokens hold a rank, so this must equal the rank on the nodes that only know format 1."""
 
 # The function, unlike the operator, cannot use the index: documents are read from the newest on, until enough fit.
 _NEWEST_CANDIDATES: Final = f"""
@@ -155,8 +157,6 @@ class Matches(NamedTuple):
 class DocumentSearch:
     """In one index: documents with a text, whose objects fit `wanted` and `suffix`. Raises `InvalidArgument`."""
 
-    rank = ALL_WORDS
-
     def __init__(
         self,
         reads: Reads,
@@ -170,6 +170,7 @@ class DocumentSearch:
         self._reads = reads
         self._index = index
         self._text = text
+        self._rank = _ALL_WORDS_IN_FORMAT_1 if index.format == 1 else ALL_WORDS
         self.shown = text.terms
         self._words = WordFilter(index, text)
         self._bounds = bounds
@@ -215,7 +216,7 @@ class DocumentSearch:
         return Matches(await self._best(where, of_newest=is_cut), is_cut)
 
     async def _best(self, where: Mapping[str, Any], *, of_newest: bool) -> list[Match]:
-        query = best_statement(f"{self._fits} AND {self._words.condition}", of_newest=of_newest, rank=self.rank)
+        query = best_statement(f"{self._fits} AND {self._words.condition}", of_newest=of_newest, rank=self._rank)
         return [Match(*row) for row in await self._read(query, where)]
 
     async def _are_many(self, where: Mapping[str, Any]) -> bool:

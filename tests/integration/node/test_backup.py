@@ -24,6 +24,7 @@ from tests.support.backup_places import flip
 from tests.support.first_app import app_of, first_app
 from tests.support.postgres import TEST_SETTINGS
 from tests.support.programs.webhook_receiver import webhook_receiver
+from tests.support.text_search import keys, make_index, wait_for_index
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -167,6 +168,13 @@ def test_a_backup_under_load_is_of_one_instant_and_restored_on_other_drives(
     node: Node, start_node: StartNode, tmp_path: Path
 ) -> None:
     place = str(tmp_path / "backups")
+    issued = {
+        "client_id": node.credentials["AWS_ACCESS_KEY_ID"],
+        "client_secret": node.credentials["AWS_SECRET_ACCESS_KEY"],
+    }
+    node.s3().create_bucket(Bucket="texts")
+    node.s3().put_object(Bucket="texts", Key="a.txt", Body=f"{'Wort ' * 300} zwei Häuser".encode())
+    make_index(app_of(node, issued), "texts", language="german")
     with Load(node) as load:
         wait_until(lambda: len(load.done) > 20, "clients write")
         created_at = time.monotonic()
@@ -189,6 +197,8 @@ def test_a_backup_under_load_is_of_one_instant_and_restored_on_other_drives(
     assert require_content(s3) > 0
     proved = json.loads(new.command("verify", "--read", "--format", "json").stdout)["totals"]
     assert (proved["short"], proved["lost"]) == (0, 0)
+    wait_for_index(app_of(new, issued), "texts")
+    assert keys(app_of(new, issued), "texts", 'Haus "Wort zwei"') == {"a.txt"}
 
     s3.put_object(Bucket="first", Key="a/0", Body=b"written after the restore")
     refused = new.command("backup_restore", place, check=False)
