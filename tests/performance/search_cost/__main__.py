@@ -15,6 +15,7 @@ from pathlib import Path
 
 from tests.performance.bench.started import target_of
 from tests.performance.search_cost import objects, texts, vectors, writes
+from tests.performance.workloads.versions import running_versions
 from tests.support.node_process import running_node
 
 PARTS = ("objects", "texts", "vectors", "writes")
@@ -39,12 +40,14 @@ def main() -> None:
             if part == "writes":
                 writes.measure(directory, given.before, given.rounds)
                 continue
+            if part == "texts":
+                with running_versions(directory, given.before, 1) as versions:
+                    texts.measure(versions, given.texts, given.seeds, given.questions)
+                continue
             with running_node(directory) as node:
                 target = target_of(node, part, disposable=True)
                 if part == "objects":
                     objects.measure(node, target, given.objects, given.questions, directory)
-                elif part == "texts":
-                    texts.measure(node, target, given.texts, given.seeds, given.questions)
                 else:
                     vectors.measure(node, target, given.vectors, given.questions)
 

@@ -5,32 +5,69 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import replace
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any, Final
 
 from tests.performance.bench.target import Target
 from tests.performance.watch_cost import percentile
+from tests.performance.workloads.versions import Version
 
 HEADING: Final = "| | p50 ms | p95 ms | CPU ms | answers |\n|---|--:|--:|--:|--:|"
 WARMING: Final = 10
 """Questions that are not counted."""
+TURN: Final = 20
+"""The queries that one version answers before the next has its turn."""
 
 Question = Callable[[], int]
 """Asks something new every time; how much was found."""
+
+
+@dataclass(slots=True)
+class _Timings:
+    target: Target
+    times_ms: list[float] = field(default_factory=list)
+    cpu_seconds: float = 0
+    found: int = 0
+
+    def measure(self, questions: Iterable[Question]) -> None:
+        before = self.target.cost().cpu_seconds
+        for question in questions:
+            began = time.perf_counter()
+            self.found += question()
+            self.times_ms.append((time.perf_counter() - began) * 1000)
+        self.cpu_seconds += self.target.cost().cpu_seconds - before
+
+    def line(self, name: str) -> str:
+        count, p50, p95 = len(self.times_ms), percentile(self.times_ms, 50), percentile(self.times_ms, 95)
+        return f"| {name} | {p50:.0f} | {p95:.0f} | {self.cpu_seconds / count * 1000:.1f} | {self.found / count:.1f} |"
 
 
 def ask(name: str, target: Target, question: Question, count: int) -> None:
     """Prints a line of the table."""
     for _ in range(WARMING):
         question()
-    times, found, before = [], 0, target.cost().cpu_seconds
-    for _ in range(count):
-        began = time.perf_counter()
-        found += question()
-        times.append((time.perf_counter() - began) * 1000)
-    cpu = (target.cost().cpu_seconds - before) / count * 1000
-    print(f"| {name} | {percentile(times, 50):.0f} | {percentile(times, 95):.0f} | {cpu:.1f} | {found / count:.1f} |")
+    timings = _Timings(target)
+    timings.measure([question] * count)
+    print(timings.line(name))
+
+
+def search_in_turns(name: str, versions: Sequence[Version], bucket: str, queries: Sequence[Mapping[str, Any]]) -> None:
+    """Print a line of the table for each version. They take turns, so other load on the machine affects all alike."""
+    timings = [_Timings(version.target) for version in versions]
+    for each in timings:
+        for query in queries[:WARMING]:
+            _count_hits(each.target, bucket, query)
+    for turn in batches(queries, TURN):
+        for each in timings:
+            each.measure(partial(_count_hits, each.target, bucket, query) for query in turn)
+    for version, each in zip(versions, timings, strict=True):
+        print(each.line(f"{name} ({version.name})"), flush=True)
+
+
+def _count_hits(target: Target, bucket: str, query: Mapping[str, Any]) -> int:
+    return len(search(target, bucket, query)["hits"])
 
 
 def step(target: Target, what: str, count: int, work: Callable[[], object]) -> None:

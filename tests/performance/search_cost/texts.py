@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import random
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import accumulate
@@ -20,7 +20,9 @@ from psycopg import sql
 from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.performance.bench.target import Target
 from tests.performance.search_cost.archives import Small, store
-from tests.performance.search_cost.questions import HEADING, ask, load_average, search, step
+from tests.performance.search_cost.index_size import index_mib
+from tests.performance.search_cost.questions import HEADING, load_average, search_in_turns, step
+from tests.performance.workloads.versions import Version
 from tests.support.node_process import RunningNode
 from tests.support.waiting import wait_until
 
@@ -86,11 +88,13 @@ def sizes(documents: int) -> list[int]:
     return [int(documents / number / whole) for number in range(1, BUCKETS + 1)] + [SMALL]
 
 
-def measure(node: RunningNode, target: Target, documents: int, seeds: int, questions: int) -> None:
-    index_seeds(node, target, seeds)
+def measure(versions: Sequence[Version], documents: int, seeds: int, questions: int) -> None:
     counts = [count for count in sizes(documents) if count]
     made = f"{sum(counts):,} copies are made in the database"
-    step(target, made, sum(counts), lambda: multiply(node, target, counts, seeds))
+    for version in versions:
+        index_seeds(version.node, version.target, seeds)
+        print(f"{version.name}: their index has {index_mib(version.node):.1f} MiB.")
+        step(version.target, made, sum(counts), partial(multiply, version.node, version.target, counts, seeds))
     print(f"\n{sum(counts):,} documents in {len(counts)} buckets, {load_average()}\n\n{HEADING}")
     chance = random.Random(documents)
 
@@ -109,17 +113,11 @@ def measure(node: RunningNode, target: Target, documents: int, seeds: int, quest
     sentence = " ".join([EVERYWHERE, *map(word, range(6))])
     for bucket, count in ((bucket_name(0), counts[0]), (bucket_name(len(counts) - 1), counts[-1])):
         for name, text in wanted.items():
-
-            def question(bucket: str = bucket, text: Callable[[], str] = text) -> int:
-                return len(search(target, bucket, {"text": text(), "limit": 10})["hits"])
-
-            ask(f"{name}, in a bucket of {count:,}", target, question, questions)
-
-        def asked(bucket: str = bucket) -> int:
-            text = " ".join([sentence, *map(near, (USUAL, USUAL * 3, USUAL * 10, RARE))])
-            return len(search(target, bucket, {"text": text, "any_word": True, "limit": 10})["hits"])
-
-        ask(f"a question of eleven words, in a bucket of {count:,}", target, asked, questions)
+            queries = [{"text": text(), "limit": 10} for _ in range(questions)]
+            search_in_turns(f"{name}, in a bucket of {count:,}", versions, bucket, queries)
+        sentences = (" ".join([sentence, *map(near, (USUAL, USUAL * 3, USUAL * 10, RARE))]) for _ in range(questions))
+        queries = [{"text": text, "any_word": True, "limit": 10} for text in sentences]
+        search_in_turns(f"a question of eleven words, in a bucket of {count:,}", versions, bucket, queries)
 
 
 def index_seeds(node: RunningNode, target: Target, seeds: int) -> None:
@@ -161,7 +159,7 @@ def multiply(node: RunningNode, target: Target, counts: list[int], seeds: int) -
     with psycopg.connect(socket_url(sockets, GLOBAL_DATABASE)) as connection:
         ids = dict(connection.execute("SELECT name, id FROM control_bucket").fetchall())
     with psycopg.connect(socket_url(sockets, REGIONAL_DATABASE), autocommit=True) as connection:
-        found = connection.execute("SELECT bucket_id, id, active FROM text_index").fetchall()
+        found = connection.execute("SELECT bucket_id, id, greatest(generation, building) FROM text_index").fetchall()
         indexes = {bucket_id: (index_id, generation) for bucket_id, index_id, generation in found}
         seed_index, seed_generation = indexes[ids[SEEDS]]
         objects, documents = copies(connection, COPY_OBJECTS), copies(connection, COPY_DOCUMENTS)
