@@ -48,7 +48,7 @@ def test_words_and_filters_find_documents_below_the_folder(console: WebDriver, s
     await_text(console, "This bucket has no text index")
     console.find_element(By.XPATH, "//button[text()='Create a text index']").send_keys(Keys.ENTER)
     await_hits(console, ["a.txt", "deep/b.txt"])
-    type_search(console, "late invoice team:blue")
+    type_search(console, "late invoices team:blue")
     await_hits(console, ["a.txt"])
     assert console.find_element(By.CSS_SELECTOR, ".anvil-snippet").text == MARKUP
     assert [each.text for each in console.find_elements(By.TAG_NAME, "mark")] == ["late", "invoice"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dataplane.errors import InvalidArgument
+from dataplane.indexes.compiled_query import compile_query
 from dataplane.indexes.query_tree import parse_tree
 from dataplane.indexes.text_query import parse_text
 
@@ -62,4 +63,4 @@ def test_a_word_can_stand_for_several_lexemes() -> None:
 
 
 def test_old_generations_are_asked_with_accents() -> None:
-    assert parse_text("Résumé OR CV -Ёлка").condition == "(('résumé') | ('cv')) & !('ёлка')"
+    assert compile_query(parse_text("Résumé OR CV -Ёлка").tree_v1).exact == "(('résumé') | ('cv')) & !('ёлка')"
