@@ -1,1 +1,1 @@
-"""Texts of PDF, Office, e-mail and pictures, by libraries that run in processes of their own."""
+"""Extracts the searchable text from the bytes of a file."""

@@ -1,27 +1,27 @@
-"""The process that readers of files are forked from: it has loaded the libraries, and does nothing else.
-
-A reader gets the kind of a file and the file, and answers with a letter and a text.
-"""
+"""The process that loads the readers once and forks an extraction process for each file."""
 
 from __future__ import annotations
 
+import time
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
-from dataplane.extraction.library import load_for, text_of_file
+from dataplane.extraction.file_kinds import Label
+from dataplane.extraction.files import encode_answer
+from dataplane.extraction.readers import read_file
+from dataplane.extraction.results import collect
 from dataplane.forks.answers import serve
 from dataplane.forks.forking import fork_for_each
-from dataplane.indexes.file_kinds import FileKind
-from dataplane.indexes.texts import MAX_TEXT_BYTES, NoText
+
+_READING_SHARE: Final = 0.85
+"""Reading stops after this share of the CPU limit, so that the text so far is sent before the process is killed."""
 
 
 def _answer(task: dict[str, Any], data: bytes) -> bytes:
-    try:
-        text = text_of_file(data, FileKind(task["kind"]))
-        return b"T" + text[:MAX_TEXT_BYTES].replace("\0", " ").encode(errors="replace")[:MAX_TEXT_BYTES]
-    except NoText as reason:
-        return b"N" + str(reason).encode(errors="replace")
+    deadline = task["cpu_seconds"] * _READING_SHARE
+    pieces = read_file(data, Label(*task["label"]), whole=task["whole"])
+    return encode_answer(collect(pieces, lambda: time.process_time() > deadline))
 
 
 if __name__ == "__main__":
-    fork_for_each(partial(serve, answer=_answer, prepare=lambda task: load_for(FileKind(task["kind"]))))
+    fork_for_each(partial(serve, answer=_answer))

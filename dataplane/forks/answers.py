@@ -67,18 +67,11 @@ async def _answer(reader: asyncio.StreamReader, most: int) -> bytes:
     return bytes(answer)
 
 
-def serve(
-    connection: socket.socket,
-    answer: Callable[[dict[str, Any], bytes], bytes],
-    prepare: Callable[[dict[str, Any]], None] | None = None,
-) -> NoReturn:
-    """The side of the process: one task within its limits, and the end. `prepare` comes before the limits, and knows
-    nothing of the bytes."""
+def serve(connection: socket.socket, answer: Callable[[dict[str, Any], bytes], bytes]) -> NoReturn:
+    """Answer one task within its limits in the forked process, then exit."""
     try:
         with connection, connection.makefile("rwb") as file:
             task = json.loads(file.readline())
-            if prepare is not None:
-                prepare(task)
             keep_within(memory_bytes=task["memory_bytes"], cpu_seconds=task["cpu_seconds"])
             file.write(answer(task, file.read(task["size"])))
     finally:

@@ -1,192 +1,163 @@
-"""What text indexes keep of an object: its words, or why it has none. Must not know: indexes, when they are built."""
+"""Reads objects and returns their texts, or the reasons why they have none, in batches of bounded size.
+
+Small text files are read in this process. All other files are streamed to an extraction process.
+"""
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
-from typing import Final, Protocol
+from collections import deque
+from collections.abc import AsyncGenerator, Iterable, Sequence
+from contextlib import aclosing
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Final
 
 from dataplane.contracts import ObjectVersion
 from dataplane.errors import DomainError, MetadataUnavailable
-from dataplane.indexes.file_kinds import HEAD_BYTES, FileKind, Promise, kind_of_file, kind_of_text, promise_of
-from dataplane.indexes.texts import MAX_TEXT_BYTES, NoText, ObjectText, Reason, kind_of, text_of
-from dataplane.metadata.indexes.document_rows import Document
+from dataplane.extraction.charsets import is_utf_8
+from dataplane.extraction.file_kinds import HEAD_BYTES, FileKind, Label, kind_of, picture
+from dataplane.extraction.files import FileTexts
+from dataplane.extraction.results import Extracted, NoText, collect
+from dataplane.extraction.text_files import read_text
+from dataplane.indexes.texts import ObjectText, Reason
 from dataplane.objects.reader import ObjectReader
 
-UNREADABLE: Final = "it cannot be read: "
-MAX_FILE_BYTES: Final = 64 << 20
 AT_ONCE: Final = 2
-SMALL_BYTES: Final = 4 * 1024
-"""Of objects that are read on the event loop, and so many between two turns of others: about a millisecond."""
-_LEAST_BYTES: Final = 512
-"""However small an object is, it takes as long as so many."""
-_NOT_CONFIGURED: Final = (
-    "not configured: to read it needs the packages of requirements/extract.txt (pip install 'anvil-store[extract]')"
-)
+BATCH_CHARACTERS: Final = 4 << 20
+"""No further object is started once a batch has this much text. Up to `AT_ONCE` objects are still finished."""
+SMALL_BYTES: Final = 4 << 10
+"""This much text is read on the event loop without yielding, which takes about a millisecond."""
+THREAD_BYTES: Final = 256 << 10
+"""A text file up to this size is read in a thread. A larger one would hold the interpreter lock for too long."""
+_OVERHEAD_BYTES: Final = 512
+"""Even the smallest object takes as long as this many bytes."""
+_COMPRESSIONS: Final = frozenset(("gzip", "x-gzip", "deflate", "br", "zstd", "compress"))
 
 
-class TextsOfFiles(Protocol):
-    async def text(self, kind: FileKind, size: int, pieces: AsyncIterator[bytes | memoryview]) -> str:
-        """Raises `NoText`."""
-        ...
+@dataclass(slots=True)
+class _Batch:
+    texts: list[ObjectText] = field(default_factory=list)
+    characters: int = 0
+
+    def add(self, version: ObjectVersion, extracted: Extracted) -> None:
+        self.texts.append(ObjectText(version.key, version.last_modified, version.bucket_id, *extracted))
+        self.characters += len(extracted.text)
+
+    def take(self, waiting: deque[ObjectVersion]) -> Iterable[ObjectVersion]:
+        """Remove and yield versions while the batch has room."""
+        while waiting and self.characters < BATCH_CHARACTERS:
+            yield waiting.popleft()
 
 
 class DocumentTexts:
-    """`files`: None where the libraries for them are not installed."""
-
-    def __init__(self, objects: ObjectReader, files: TextsOfFiles | None) -> None:
+    def __init__(self, objects: ObjectReader, files: FileTexts) -> None:
         self._objects = objects
         self._files = files
-        self._places = asyncio.Semaphore(AT_ONCE)
+        self._slots = asyncio.Semaphore(AT_ONCE)
         self._turn = asyncio.Lock()
 
     async def batches(self, versions: Sequence[ObjectVersion]) -> AsyncGenerator[list[ObjectText], None]:
-        """Yield one text for each version, in any order."""
-        if inline := [version for version in versions if version.inline is not None]:
-            yield await self._batch(inline)
-        stored = [version for version in versions if version.inline is None]
-        for start in range(0, len(stored), AT_ONCE):
-            yield await self._batch(stored[start : start + AT_ONCE])
+        """Yield one text for each version, in any order. Nothing is read while the caller works on a batch."""
+        for_loop: deque[ObjectVersion] = deque()
+        for_thread: deque[ObjectVersion] = deque()
+        others: deque[ObjectVersion] = deque()
+        for version in versions:
+            if version.inline is None or version.size > THREAD_BYTES:
+                others.append(version)
+            else:
+                (for_loop if version.size <= SMALL_BYTES else for_thread).append(version)
+        while for_loop or for_thread or others:
+            batch = _Batch()
+            await self._fill_on_loop(batch, for_loop, for_thread)
+            if for_thread:  # They share one call, because each switch of threads takes milliseconds under load.
+                await asyncio.to_thread(self._fill_in_thread, batch, for_thread, others)
+            async with asyncio.TaskGroup() as group:
+                for _ in range(min(AT_ONCE, len(others))):
+                    group.create_task(self._fill(batch, others))
+            yield batch.texts
 
-    async def _batch(self, versions: Sequence[ObjectVersion]) -> list[ObjectText]:
-        texts = []
-        for version, found in zip(versions, await self.each(versions), strict=True):
-            text, reason, detail = "", Reason.BINARY, "it is not a text file or a document"
-            if found is not None and found.detail is not None:
-                detail = found.detail
-                reason = Reason.UNREADABLE if detail.startswith(UNREADABLE) else Reason.UNSUPPORTED
-            elif found is not None:
-                text, detail = found.body or "", ""
-            texts.append(
-                ObjectText(
-                    version.key, version.last_modified, version.bucket_id, text, reason if detail else None, detail
-                )
-            )
-        return texts
+    async def _fill_on_loop(self, batch: _Batch, waiting: deque[ObjectVersion], deferred: deque[ObjectVersion]) -> None:
+        """Read the smallest objects without a thread, which would delay each answer of the database by 5 ms.
 
-    async def each(self, versions: Sequence[ObjectVersion]) -> list[Document | None]:
-        """In their order; None is no document."""
-        inline = {place: version for place, version in enumerate(versions) if version.inline is not None}
-        read = await self._of_small({place: each for place, each in inline.items() if each.size <= SMALL_BYTES})
-        if larger := [place for place in inline if place not in read]:
-            # One thread for all of them: on a busy machine each change of threads takes milliseconds.
-            read |= await asyncio.to_thread(lambda: {place: self._of_inline(inline[place]) for place in larger})
-        found = {place: each for place, each in read.items() if not isinstance(each, FileKind)}
-        async with asyncio.TaskGroup() as group:
-            others = {
-                place: group.create_task(self._in_turn(version))
-                for place, version in enumerate(versions)
-                if place not in found
-            }
-        return [others[place].result() if place in others else found[place] for place in range(len(versions))]
-
-    async def _of_small(self, versions: Mapping[int, ObjectVersion]) -> dict[int, Document | FileKind | None]:
-        """Beside a thread the loop would wait 5 ms for the interpreter at each answer of the database, which then has
-        nothing to do. One caller at a time, so that the database takes in the documents of the one before."""
-        read = {}
+        Callers take turns, so that the database stores the documents of one while the next reads its own.
+        """
         size = 0
         async with self._turn:
-            for place, version in versions.items():
-                read[place] = self._of_inline(version)
-                size += max(version.size, _LEAST_BYTES)
+            for version in batch.take(waiting):
+                if extracted := self._extract_inline(version, only_utf_8=True):
+                    batch.add(version, extracted)
+                else:
+                    deferred.append(version)
+                size += max(version.size, _OVERHEAD_BYTES)
                 if size >= SMALL_BYTES:
                     size = 0
                     await asyncio.sleep(0)
-        return read
 
-    def _of_inline(self, version: ObjectVersion) -> Document | FileKind | None:
-        """A kind: a process of its own has to read it."""
+    def _fill_in_thread(self, batch: _Batch, waiting: deque[ObjectVersion], deferred: deque[ObjectVersion]) -> None:
+        for version in batch.take(waiting):
+            if extracted := self._extract_inline(version, only_utf_8=False):
+                batch.add(version, extracted)
+            else:
+                deferred.append(version)
+
+    async def _fill(self, batch: _Batch, waiting: deque[ObjectVersion]) -> None:
+        for version in batch.take(waiting):
+            async with self._slots:
+                batch.add(version, await self._extract(version))
+
+    def _extract_inline(self, version: ObjectVersion, *, only_utf_8: bool) -> Extracted | None:
+        """Return None if the object needs a slower path. Detecting an encoding is too slow for the event loop."""
         try:
-            promise = self._promise(version)
-            return None if promise is None else _read(version, promise, self._objects.inline_bytes(version))
+            label = _readable_label(version)
+            data = self._objects.inline_bytes(version)
+            return None if only_utf_8 and not is_utf_8(data, whole=True) else _extract_text_file(data, label)
         except (NoText, DomainError) as error:
-            return _failed(version, error)
+            return _failure(error)
 
-    async def _in_turn(self, version: ObjectVersion) -> Document | None:
-        async with self._places:
-            return await self.of(version)
-
-    async def of(self, version: ObjectVersion) -> Document | None:
-        """None where the object is no document."""
+    async def _extract(self, version: ObjectVersion) -> Extracted:
         try:
-            promise = self._promise(version)
-            if promise is None:
-                return None
-            data = await self._bytes(version, HEAD_BYTES if promise is Promise.NOTHING else MAX_TEXT_BYTES)
-            found = await asyncio.to_thread(_read, version, promise, data)
-            if not isinstance(found, FileKind):
-                return found
-            text = await self._text_of_file(version, found, data)
-            return None if text is None else await asyncio.to_thread(_document, version, text)
+            label = _readable_label(version)
+            is_small = version.size <= THREAD_BYTES
+            async with aclosing(self._read(version, b"", version.size if is_small else HEAD_BYTES)) as pieces:
+                head = b"".join([bytes(piece) async for piece in pieces])
+            if is_small and (extracted := await asyncio.to_thread(_extract_text_file, head, label)):
+                return extracted
+            return await self._files.extract(head, label, version.size, partial(self._read, version, head))
         except (NoText, DomainError) as error:
-            return _failed(version, error)
+            return _failure(error)
 
-    def _promise(self, version: ObjectVersion) -> Promise | None:
-        """None where it need not be read: it is no document. Raises `NoText`."""
-        headers = version.headers
-        promise = promise_of(headers.content_type, version.key)
-        if promise is Promise.OTHER or (promise is Promise.PICTURE and self._files is None):
-            return None
-        if promise is Promise.NOTHING and (version.seal is not None or headers.content_encoding):
-            return None
-        if version.seal is not None:
-            raise NoText("it is encrypted with a key of its own")
-        if headers.content_encoding not in ("", "identity", "aws-chunked"):
-            raise NoText(f"its content encoding is {headers.content_encoding}")
-        return promise
-
-    async def _text_of_file(self, version: ObjectVersion, kind: FileKind, data: bytes) -> str | None:
-        """`data`: its beginning, which is enough of a picture."""
-        size = len(data) if kind is FileKind.PICTURE else version.size
-        if self._files is None:
-            if kind is FileKind.PICTURE:
-                return None
-            raise NoText(_NOT_CONFIGURED)
-        if size > MAX_FILE_BYTES:
-            raise NoText(f"it has {size >> 20:,} MiB; of files up to {MAX_FILE_BYTES >> 20} MiB are read")
-        async with contextlib.aclosing(self._whole(version, data, size)) as pieces:
-            return await self._files.text(kind, size, pieces)
-
-    async def _whole(self, version: ObjectVersion, data: bytes, size: int) -> AsyncGenerator[bytes | memoryview, None]:
-        yield data
-        if size > len(data):
-            async with contextlib.aclosing(self._objects.read(version, len(data), size)) as pieces:
+    async def _read(self, version: ObjectVersion, head: bytes, size: int) -> AsyncGenerator[bytes | memoryview, None]:
+        """Stream the first `size` bytes of an object, of which `head` has been read already."""
+        if version.inline is not None:
+            yield self._objects.inline_bytes(version)[:size]
+            return
+        yield head
+        if size > len(head):
+            async with aclosing(self._objects.read(version, len(head), size)) as pieces:
                 async for piece in pieces:
                     yield piece
 
-    async def _bytes(self, version: ObjectVersion, most: int) -> bytes:
-        """The first ones."""
-        if version.inline is not None:
-            return self._objects.inline_bytes(version)[:most]
-        data = bytearray()
-        async with contextlib.aclosing(self._objects.read(version, 0, min(version.size, most))) as pieces:
-            async for piece in pieces:
-                data += piece
-        return bytes(data)
+
+def _readable_label(version: ObjectVersion) -> Label:
+    """Return the name and content type. Raise `NoText` if the stored bytes are not the file itself."""
+    label, encoding = Label(version.key, version.headers.content_type), version.headers.content_encoding
+    if version.seal is not None:
+        detail = "it is encrypted with SSE-C or SSE-KMS, and the index would expose its text"
+        raise picture() if label.says_picture else NoText(Reason.ENCRYPTED, detail)
+    # Other values are ignored, because uploaders often put a character set into this header.
+    if encoding and _COMPRESSIONS.intersection(encoding.lower().replace(",", " ").split()):
+        raise NoText(Reason.UNSUPPORTED, f"its content encoding is {encoding}")
+    return label
 
 
-def _read(version: ObjectVersion, promise: Promise, data: bytes) -> Document | FileKind | None:
-    """`data`: all of it or its beginning. A kind: that of a file, which is not read here. Raises `NoText`."""
-    content_type = version.headers.content_type
-    file_kind = kind_of_file(data, content_type, version.key)
-    if file_kind is not None or promise is Promise.NOTHING:
-        return file_kind
-    kind = kind_of(content_type, version.key)
-    if not kind and promise is Promise.FILE:
-        kind = kind_of_text(data)
-    if not kind:
-        raise NoText("its content is not of the type that its name tells")
-    return _document(version, text_of(data[:MAX_TEXT_BYTES], kind, content_type, whole=len(data) == version.size))
+def _extract_text_file(data: bytes, label: Label) -> Extracted | None:
+    return collect(read_text(data, label)) if kind_of(data, label) is FileKind.TEXT else None
 
 
-def _document(version: ObjectVersion, text: str) -> Document:
-    return Document(version.key, version.last_modified, body=text)
-
-
-def _failed(version: ObjectVersion, error: NoText | DomainError) -> Document:
-    """Raises what no document is to blame for."""
+def _failure(error: NoText | DomainError) -> Extracted:
     if isinstance(error, MetadataUnavailable):
         raise error
-    reason = str(error) if isinstance(error, NoText) else f"{UNREADABLE}{error}"
-    return Document(version.key, version.last_modified, reason=Reason.UNSUPPORTED, detail=reason)
+    if isinstance(error, NoText):
+        return Extracted("", *error.gap)
+    return Extracted("", Reason.UNREADABLE, f"it cannot be read: {error}")

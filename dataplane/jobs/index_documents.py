@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple
 
 from dataplane import metrics
 from dataplane.contracts import ObjectVersion
-from dataplane.extraction.files import file_texts
+from dataplane.extraction.files import FileTexts
 from dataplane.indexes.filters import EVERYTHING
 from dataplane.indexes.texts import ObjectText
 from dataplane.jobs.document_analysis import DocumentAnalysis
@@ -91,7 +91,7 @@ class IndexDocuments:
         self._has_run = False
         self._last_walked = 0
         self._embeds = embeds
-        self._texts = DocumentTexts(objects, file_texts())
+        self._texts = DocumentTexts(objects, FileTexts())
         self._analysis = DocumentAnalysis(Stemmer(pool), with_sequences=self._words.needs_sequences)
         self._fence = FormatFence(pool)
         self._indexes = IndexRows(pool)

@@ -20,8 +20,9 @@ from dataplane.access.policy.parse import MAX_POLICY_BYTES
 from dataplane.authz.evaluate import MAX_DEPTH
 from dataplane.authz.questions import MAX_UPDATES
 from dataplane.authz.schema_text import MAX_SCHEMA_BYTES
-from dataplane.extraction.files import ReadingLimits
-from dataplane.jobs.document_texts import MAX_FILE_BYTES
+from dataplane.extraction.files import MAX_FILE_BYTES, MAX_NESTING, ReadingLimits
+from dataplane.extraction.packages import MAX_MEMBERS, MAX_UNPACKED_BYTES
+from dataplane.indexes.texts import MAX_TEXT_BYTES
 from dataplane.jobs.notifications import UNSENT_LIMIT
 from dataplane.metadata.database import pool
 from dataplane.metadata.database.batcher import DEFAULT_LIMITS as BATCH
@@ -253,8 +254,18 @@ def _inside() -> Rows:
         ("messages kept for a webhook", f"{UNSENT_LIMIT:,}", "later events are dropped and counted"),
         (
             "a file whose text is [searched](../operate/search.md#files)",
-            f"{_size(MAX_FILE_BYTES)}; to read it {to_read}",
-            "it is not found by its words, and the index says why",
+            f"{_size(MAX_FILE_BYTES)}; unpacked, {_size(MAX_UNPACKED_BYTES)} in {MAX_MEMBERS:,} parts",
+            "a text file or mailbox is indexed up to the limit and listed as `incomplete`; others are `too-large`",
+        ),
+        (
+            "the indexed text of one file",
+            f"{_size(MAX_TEXT_BYTES)} in UTF-8; attachments {MAX_NESTING} levels deep",
+            "the rest is not searched, and the file is listed as `incomplete`",
+        ),
+        (
+            "extracting the text of one file",
+            to_read,
+            "the file is listed as `incomplete` if some text was obtained, otherwise as `too-large`",
         ),
     ]
 

@@ -21,7 +21,7 @@ def test_an_index_follows_its_bucket(s3_node: S3Node, s3: Any, versioned: str) -
     app = s3_node.main
     s3.put_object(Bucket=versioned, Key="a/1.txt", Body="Москва, a late invoice".encode())
     s3.put_object(Bucket=versioned, Key="a/2.html", Body=b"<p>late <b>tax</b> invoice<script>hidden</script>")
-    s3.put_object(Bucket=versioned, Key="a/3.png", Body=b"late invoice")
+    s3.put_object(Bucket=versioned, Key="a/3.png", Body=b"\x89PNG\r\n late invoice")
     make_index(app, versioned)
     s3.put_object(Bucket=versioned, Key="b/4.md", Body="今日の天気予報".encode(), Metadata={"team": "blue"})
     assert keys(app, versioned, "LATE invoice") == {"a/1.txt", "a/2.html"}

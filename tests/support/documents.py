@@ -151,14 +151,14 @@ def email(text: str, *attachments: tuple[str, bytes]) -> bytes:
     return message.as_bytes()
 
 
-def pdf(text: str, *, extra: str = "", trailer: str = "") -> bytes:
+def pdf(text: str, *, extra: str = "", trailer: str = "", page: str = "") -> bytes:
     """One page; without a text it is as a scanner makes it: only a picture."""
-    shown = text.replace("\\", "\\\\").replace("(", "\\(").replace(")", "\\)")
+    shown = text.replace("\\", "\\\\").replace("(", "\\(").replace(")", "\\)").replace("\n", ") Tj 0 -28 Td (")
     stream = f"BT /F 24 Tf 72 700 Td ({shown}) Tj ET" if text else "0 0 200 200 re f"
     objects = [
         "<</Type/Catalog/Pages 2 0 R>>",
         "<</Type/Pages/Kids[3 0 R]/Count 1>>",
-        "<</Type/Page/Parent 2 0 R/MediaBox[0 0 612 792]/Resources<</Font<</F 5 0 R>>>>/Contents 4 0 R>>",
+        f"<</Type/Page{page}/Parent 2 0 R/MediaBox[0 0 612 792]/Resources<</Font<</F 5 0 R>>>>/Contents 4 0 R>>",
         f"<</Length {len(stream)}>>stream\n{stream}\nendstream",
         "<</Type/Font/Subtype/Type1/BaseFont/Helvetica/Encoding/WinAnsiEncoding>>",
         *([extra] if extra else []),
@@ -213,6 +213,18 @@ def compound(streams: Mapping[str, bytes]) -> bytes:
     )
 
 
+def outlook(attachment: bytes) -> bytes:
+    """Return an Outlook message that consists of one attachment."""
+    streams = {"__attach_#0": b"", "__substg1.0_37010102": attachment, "__properties_version1.0": b""}
+    file = bytearray(compound(streams))
+    # The first directory entry becomes a storage with the second as its child and the third as its sibling.
+    first, second, none = 1024 + 128, 1024 + 256, 0xFFFFFFFF
+    struct.pack_into("<BBIII", file, first + 66, 1, 1, none, 3, 2)
+    struct.pack_into("<IQ", file, first + 116, 0, 0)
+    struct.pack_into("<I", file, second + 72, none)
+    return bytes(file)
+
+
 def xls(text: str) -> bytes:
     """Of Excel 97."""
 
@@ -230,14 +242,15 @@ def xls(text: str) -> bytes:
     return compound({"Workbook": begin(5) + sheet + end + begin(0x10) + cell + end})
 
 
-def doc(text: str) -> bytes:
-    """Of Word 97: the text is one piece, which the table stream tells."""
+def doc(body: str, header: str = "") -> bytes:
+    """Return a Word 97 file whose text is a single piece."""
+    text = body + header
     begin, encoded = 1024, text.encode("utf-16-le")
     pieces = struct.pack("<II", 0, len(text)) + struct.pack("<HIH", 0, begin, 0)
     table = b"\x02" + struct.pack("<I", len(pieces)) + pieces
     head = struct.pack("<HHHHHH", 0xA5EC, 0x00C1, 0, 0x0409, 0, 0x0200) + bytes(12)
     head += struct.pack("<II", begin, begin + len(encoded))
     head += struct.pack("<H", 14) + bytes(28) + struct.pack("<H", 22)
-    head += struct.pack("<IIII", begin + len(encoded), 0, 0, len(text)) + bytes(88 - 16)
+    head += struct.pack("<6I", begin + len(encoded), 0, 0, len(body), 0, len(header)) + bytes(88 - 24)
     head += struct.pack("<H", 93) + bytes(33 * 8) + struct.pack("<II", 0, len(table))
     return compound({"WordDocument": head.ljust(begin, b"\0") + encoded, "1Table": table})

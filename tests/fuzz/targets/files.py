@@ -1,27 +1,52 @@
-"""Files of which a text index wants to know the format: a known one or a reason, however broken they are."""
+"""Uploaded files: however broken one is, its reader returns text or a reason."""
 
 from __future__ import annotations
 
-from dataplane.extraction.formats import PRESENTATION, format_of, member
-from dataplane.indexes.file_kinds import FileKind, kind_of_file, kind_of_text
-from dataplane.indexes.texts import MAX_TEXT_BYTES, NoText, text_of
+import io
+from contextlib import suppress
+
+from dataplane.extraction.file_kinds import FileKind, Label, kind_of
+from dataplane.extraction.hyphenation import LINE_END_HYPHEN, Dehyphenator
+from dataplane.extraction.mail import read_mail
+from dataplane.extraction.office_xml import read_paragraphs
+from dataplane.extraction.packages import open_package, package_format
+from dataplane.extraction.results import NoText, collect
+from dataplane.extraction.text_files import read_text
 from tests.fuzz.target import Target
 from tests.support import documents
 
 
 def run(data: bytes) -> None:
-    kind = kind_of_file(data, "", "")
-    try:
-        if kind is None:
-            if text_kind := kind_of_text(data):
-                text_of(data, text_kind, "", whole=True).encode()
-        elif kind is not FileKind.PICTURE:
-            found = format_of(data, kind)
-            assert "/" in found, found
-            if found == PRESENTATION:
-                text_of(member(data, "content.xml", MAX_TEXT_BYTES), "text/xml", "", whole=False).encode()
-    except NoText as reason:
-        assert str(reason)
+    with suppress(NoText):
+        if kind_of(data, Label()) is FileKind.PACKAGE:
+            assert "/" in package_format(open_package(data))
+
+
+def run_text(data: bytes) -> None:
+    content_type = data[:40].decode("latin-1")
+    with suppress(NoText):
+        kind_of(data, Label("", content_type))
+    readers = [read_text(data, Label(name, content_type)) for name in ("", "a.html", "a.xml", "a.json")]
+    for reader in (*readers, read_mail(data, read_text)):
+        found = collect([*reader])  # `collect` would hide an exception of the reader.
+        assert b"\0" not in (found.text + found.detail).encode()
+        assert found.text or (found.reason and found.detail)
+    for is_office in (False, True):
+        with suppress(NoText):
+            "".join(read_paragraphs(io.BytesIO(data), is_office=is_office))
+    assert LINE_END_HYPHEN not in Dehyphenator().restore(data.decode(errors="replace"))
+
+
+def _text_seeds() -> list[bytes]:
+    return [
+        '<meta charset="shift_jis"><p title="a">天<b>気</b>&eacute;<script>1</script><!-- -->'.encode("cp932"),
+        b'<?xml version="1.0" encoding="latin1"?><w:p><w:t><![CDATA[<p>caf\xe9</p>]]></w:t><w:tab/></w:p>',
+        b'{"a": ["caf\\u00e9\\n", 1]}',
+        b"charset=iso-2022-jp \x1b$BE75$\x1b(B",
+        "Größe 天気".encode("utf-16"),
+        "in\ufffevoice well-\nknown".encode(),
+        b"From a 1:00\nSubject: =?utf-8?q?a?=\nContent-Type: multipart/mixed; boundary=b\n\n--b\n\ntext\n--b--\n",
+    ]
 
 
 def _seeds() -> list[bytes]:
@@ -33,8 +58,6 @@ def _seeds() -> list[bytes]:
         documents.epub(text),
         documents.pdf("text"),
         documents.doc(text),
-        documents.xls(text),
-        documents.compound({"EncryptedPackage": b""}),
         b"{\\rtf1 text}",
         b"<table><td>text</table>",
         "Tabelle\t1".encode("utf-16"),
@@ -43,7 +66,12 @@ def _seeds() -> list[bytes]:
 
 _WORDS = (
     b"PK\x03\x04", b"PK\x01\x02", b"PK\x05\x06", b"PK\x06\x06", b"PK\x06\x07", b"mimetype", b"word/",
-    b"xl/workbook.bin", b"META-INF/manifest.xml", b"%PDF-", b"\xec\xa5", b"W\0o\0r\0d\0D\0", b"\xff\xff\xff\xff",
+    b"xl/workbook.bin", b"META-INF/manifest.xml", b"%PDF-", b"\xff\xff\xff\xff",
 )  # fmt: skip
 
-TARGETS: tuple[Target, ...] = (Target("files", run, _seeds, _WORDS),)
+_TEXT_WORDS = (
+    b"<![CDATA[", b"]]>", b"<!--", b"-->", b"<style>", b"<rt>", b"&#x", b"&#", b"\\ud800", b"charset=utf-7 ",
+    b"charset=utf-16le ", b"\xef\xbb\xbf", b"\xff\xfe\0\0", b"\x1b$B", b"Content-Type: message/rfc822\n",
+)  # fmt: skip
+
+TARGETS = (Target("files", run, _seeds, _WORDS), Target("text_files", run_text, _text_seeds, _TEXT_WORDS))

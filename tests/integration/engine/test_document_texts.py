@@ -1,54 +1,58 @@
-"""Texts of files as people have them, read by real processes: what is found in each, or what its owner is told."""
+"""Objects read by real extraction processes: the text of each, or the reason that its owner is given."""
 
 from __future__ import annotations
 
+import asyncio
+import gzip
 import random
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, Iterator
+from contextlib import closing
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from dataplane.contracts import ObjectHeaders, ObjectVersion
-from dataplane.extraction.files import FileTexts, ReadingLimits
-from dataplane.jobs.document_texts import DocumentTexts
-from dataplane.metadata.indexes.document_rows import Document
+from dataplane.extraction.files import MAX_FILE_BYTES, FileTexts, ReadingLimits
+from dataplane.indexes.texts import MAX_TEXT_BYTES, ObjectText, Reason
+from dataplane.jobs.document_texts import AT_ONCE, BATCH_CHARACTERS, DocumentTexts
 from tests.support import documents as files
 
 TEXT = "Größe der Rechnung 天気予報"
 LATIN = "Größe der Rechnung"
-UNTOLD = "binary/octet-stream"
-DAMAGED = "it is damaged, or only a part of a file"
 
 
 class Objects:
-    """Instead of a store: the body of the one object that is asked for."""
+    """A store in which every object has the same body."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data
+        self.bytes_read = 0
 
     async def read(self, _version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes, None]:
+        self.bytes_read += stop - start
         for place in range(start, stop, 1 << 20):
             yield self._data[place : min(stop, place + (1 << 20))]
 
+    async def batches(self, reader: FileTexts, *keys: str) -> list[list[ObjectText]]:
+        headers, now = ObjectHeaders(content_type="binary/octet-stream"), datetime.now(UTC)
+        versions = [ObjectVersion(1, key, "null", len(self._data), "", now, headers=headers) for key in keys]
+        objects: Any = self
+        return [batch async for batch in DocumentTexts(objects, reader).batches(versions)]
+
 
 @pytest.fixture(scope="module")
-def limits() -> ReadingLimits:
-    return ReadingLimits()
-
-
-@pytest.fixture
-async def reader(limits: ReadingLimits) -> AsyncIterator[FileTexts]:
-    reader = FileTexts(limits)
+def reader() -> Iterator[FileTexts]:
+    reader = FileTexts()
     yield reader
-    await reader.close()
+    with closing(asyncio.new_event_loop()) as loop:
+        loop.run_until_complete(reader.close())
 
 
-async def indexed(reader: FileTexts | None, name: str, data: bytes, content_type: str = UNTOLD) -> Document | None:
-    headers = ObjectHeaders(content_type=content_type)
-    version = ObjectVersion(1, name, "null", len(data), "", datetime.now(UTC), headers=headers)
-    objects: Any = Objects(data)
-    return await DocumentTexts(objects, reader).of(version)
+async def indexed(reader: FileTexts, key: str, data: bytes) -> ObjectText:
+    [[text]] = await Objects(data).batches(reader, key)
+    return text
 
 
 async def test_files_of_all_kinds(reader: FileTexts) -> None:
@@ -74,70 +78,86 @@ async def test_files_of_all_kinds(reader: FileTexts) -> None:
         "a photo.jpg": files.photo(TEXT),
     }.items():
         found = await indexed(reader, name, data)
-        assert found is not None and found.failure is None, (name, found)
-        assert LATIN in " ".join((found.body or "").split()), (name, found.body)
+        assert found.reason is (Reason.PICTURE if name.endswith(".jpg") else None), found
+        assert LATIN in " ".join(found.text.split()), found
 
 
-async def test_what_has_no_text_says_why(reader: FileTexts) -> None:
-    whole, office = files.pdf(LATIN), files.docx(TEXT * 100)
+async def test_a_file_without_text_has_a_reason(reader: FileTexts) -> None:
+    pdf, docx, noise = files.pdf(LATIN), files.docx(TEXT * 100), random.Random(1).randbytes(5_000)
     for name, data, reason in [
-        ("scan.pdf", files.pdf(""), "there is no text in it: it seems to be a scan"),
-        ("locked.pdf", files.locked_pdf(LATIN), "it is encrypted"),
-        ("locked.docx", files.compound({"EncryptedPackage": b"x", "EncryptionInfo": b"x"}), "it is encrypted"),
-        ("half.pdf", whole[: len(whole) // 3], DAMAGED),
-        ("half.docx", office[: len(office) // 2], DAMAGED),
-        ("half.doc", files.doc(TEXT)[:700], "it is of no format that is known"),
-        ("archive.docx", files.packed({"a": "b"}), "it is a ZIP archive, and no document"),
-        ("noise.pdf", bytes(random.Random(1).randbytes(5_000)), "its content is not of the type that its name tells"),
-        ("text.png", b"late invoice", "its content is not of the type that its name tells"),
-        ("long.pdf", whole + bytes(64 << 20), "it has 64 MiB; of files up to 64 MiB are read"),
+        ("scan.pdf", files.pdf(""), Reason.SCANNED),
+        ("locked.pdf", files.locked_pdf(LATIN), Reason.ENCRYPTED),
+        ("locked.docx", files.compound({"EncryptedPackage": b"x", "EncryptionInfo": b"x"}), Reason.ENCRYPTED),
+        ("half.pdf", pdf[: len(pdf) // 3], Reason.DAMAGED),
+        ("half.docx", docx[: len(docx) // 2], Reason.DAMAGED),
+        ("half.doc", files.doc(TEXT)[:700], Reason.DAMAGED),
+        ("noise.pdf", noise, Reason.DAMAGED),
+        ("nested.docx", files.packed({"word/document.xml": "<w:sdt>" * 200_000}), Reason.DAMAGED),
+        ("archive.docx", files.packed({"a": "b"}), Reason.UNSUPPORTED),
+        ("log.gz", gzip.compress(b"text"), Reason.UNSUPPORTED),
+        ("long.pdf", pdf + bytes(MAX_FILE_BYTES), Reason.TOO_LARGE),
+        ("bomb.docx", files.packed({"word/document.xml": files.Zeros(513 << 20)}), Reason.TOO_LARGE),
+        ("noise", noise, Reason.BINARY),
+        ("Thumbs.db", files.compound({"Catalog": b"x"}), Reason.BINARY),
+        ("photo.heic", noise, Reason.PICTURE),
+        ("folder/", b"", Reason.EMPTY),
+        ("blank.docx", files.docx(" "), Reason.EMPTY),
     ]:
         found = await indexed(reader, name, data)
-        assert found is not None and found.failure == reason, (name, found)
+        assert (found.text, found.reason) == ("", reason) and found.detail, found
 
 
-async def test_what_is_no_document_is_none(reader: FileTexts) -> None:
-    assert await indexed(reader, "no ending", b"plain text or anything") is None
-    assert await indexed(reader, "film.mp4", b"\0\0") is None
-    assert await indexed(reader, "film", files.pdf(LATIN), "video/mp4") is None
+async def test_long_documents_are_read_to_their_end(reader: FileTexts) -> None:
+    text = f"{TEXT * 50}\n" * 1_500 + "wombat"
+    for data in (text.encode(), text.encode("utf-16"), files.docx(text)):
+        found = await indexed(reader, "long", data)
+        assert (found.reason, len(found.text), found.text[-6:]) == (None, len(text), "wombat")
 
 
-async def test_without_the_libraries() -> None:
-    found = await indexed(None, "a.pdf", files.pdf(LATIN))
-    assert found is not None and "requirements/extract.txt" in (found.failure or "")
-    assert await indexed(None, "a.jpg", files.photo(TEXT)) is None
-    page = await indexed(None, "a.xls", b"<p>a page")
-    assert page is not None and page.body == "a page"
+async def test_a_limit_that_cuts_a_document_is_reported(reader: FileTexts) -> None:
+    assert (await indexed(reader, "fits.txt", b"a" * MAX_TEXT_BYTES)).reason is None
+    found = await indexed(reader, "a.txt", "天".encode() * (MAX_TEXT_BYTES // 3 + 1))
+    assert (found.reason, len(found.text)) == (Reason.INCOMPLETE, MAX_TEXT_BYTES // 3)
+    assert "first 16 MiB" in found.detail
+    found = await indexed(reader, "a.html", b"<p>start<p>" + b" " * MAX_FILE_BYTES + b"end")
+    assert (found.reason, found.text) == (Reason.INCOMPLETE, "start")
+    assert "first 64 MiB" in found.detail
 
 
-async def test_files_that_would_take_a_node_down(reader: FileTexts) -> None:
-    """Each is refused, or read in bounds, and the next file is none the worse."""
-    word = "http://schemas.openxmlformats.org/wordprocessingml/2006/main"
-    begin = f'<w:document xmlns:w="{word}"><w:body>'
-    entity = '<!DOCTYPE a [<!ENTITY e SYSTEM "file:///etc/hostname">]>'
-    text = "<w:p><w:r><w:t>before &e; after</w:t></w:r></w:p></w:body></w:document>"
-    bomb = files.packed({"word/document.xml": "", "word/a.xml": files.Zeros(1 << 30)})
-    found = await indexed(reader, "bomb.docx", bomb)
-    assert found is not None and found.failure == "unpacked it has 1,024 MiB in 2 parts, which is too much"
-    nested = files.packed({"word/document.xml": begin + "<w:sdt>" * 200_000})
-    found = await indexed(reader, "nested.docx", nested)
-    assert found is not None and found.failure
-    found = await indexed(reader, "a.docx", files.packed({"word/document.xml": entity + begin + text}))
-    assert found is not None and (found.body or "").split() == ["before", "after"], "no file of the node"
-    found = await indexed(reader, "good.pdf", files.pdf(LATIN))
-    assert found is not None and found.body == LATIN
+async def test_batches_are_bounded(reader: FileTexts) -> None:
+    keys, size = [f"{number:02}" for number in range(50)], 200_000
+    batches = await Objects(b"a" * size).batches(reader, *keys)
+    assert sorted(text.key for batch in batches for text in batch) == keys
+    assert max(map(len, batches)) * size <= BATCH_CHARACTERS + AT_ONCE * size
 
 
-async def test_memory_has_a_bound() -> None:
-    word = "http://schemas.openxmlformats.org/wordprocessingml/2006/main"
-    begin = f'<w:document xmlns:w="{word}"><w:body><w:p><w:r><w:t>'
-    large = files.packed(
-        {"word/document.xml": begin + "word " * (18 << 20) + "</w:t></w:r></w:p></w:body></w:document>"}
-    )
-    reader = FileTexts(ReadingLimits(memory_bytes=256 << 20))
+async def test_only_the_beginning_of_a_binary_file_is_read(reader: FileTexts) -> None:
+    objects = Objects(bytes(1 << 20))
+    await objects.batches(reader, "film.mp4")
+    assert objects.bytes_read <= 8 << 10
+
+
+async def test_without_the_libraries(reader: FileTexts, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("dataplane.extraction.files.HAS_LIBRARIES", False)
+    found = await indexed(reader, "a.pdf", files.pdf(LATIN))
+    assert found.reason is Reason.NOT_CONFIGURED and "anvil-store[extract]" in found.detail
+    assert (await indexed(reader, "a.jpg", files.photo(TEXT))).reason is Reason.PICTURE
+    assert (await indexed(reader, "a.xls", b"<p>a page")).text == "a page"
+
+
+async def test_a_document_cannot_include_a_file_of_the_node(reader: FileTexts, tmp_path: Path) -> None:
+    (secret := tmp_path / "secret").write_text("secret")
+    source = f'<!DOCTYPE a [<!ENTITY e SYSTEM "{secret.as_uri()}">]><w:p><w:t>before &e; after</w:t></w:p>'
+    found = await indexed(reader, "a.docx", files.packed({"word/document.xml": source}))
+    assert found.text.split() == ["before", "after"]
+
+
+async def test_the_memory_limit_affects_only_one_file() -> None:
+    large = files.packed({"word/document.xml": f"<w:p><w:t>{'word ' * (14 << 20)}</w:t></w:p>"})
+    reader = FileTexts(ReadingLimits(memory_bytes=128 << 20))
     try:
         found = await indexed(reader, "large.docx", large)
-        assert found is not None
-        assert found.failure == "to read it takes more than 256 MiB of memory or 20 s of CPU time"
+        assert found.reason is Reason.TOO_LARGE and "memory" in found.detail
+        assert (await indexed(reader, "good.docx", files.docx(LATIN))).text == LATIN
     finally:
         await reader.close()
