@@ -18,13 +18,12 @@ from anvil.personaldb.format.migration import read_migration
 from anvil.personaldb.format.row_names import MAX_NAME_BYTES, MAX_ROWS, Shared, row_name
 from anvil.personaldb.format.schema import (
     NotShareable,
-    read_snapshot_schema,
     tables_of,
 )
 from anvil.personaldb.format.values import RawText, row_with_key, rows_of
 from dataplane.forks.answers import serve
 from dataplane.forks.forking import fork_for_each
-from dataplane.personaldb.trials import check_migration, check_snapshot, created
+from dataplane.personaldb.trials import check_migration, check_snapshot, check_snapshot_file, created
 
 Parts = list[tuple[str, int, str]]
 """The kind, size and hash of the payloads that follow each other in a task's data."""
@@ -103,7 +102,7 @@ def _snapshot(data: bytes, tables: dict[str, Any]) -> dict[str, Any]:
         raise NotShareable(f"the snapshot is damaged: {error}") from error
     if found != tables:
         raise NotShareable("the snapshot has other tables than the group")
-    read_snapshot_schema(database)
+    check_snapshot_file(database, data)
     return found
 
 

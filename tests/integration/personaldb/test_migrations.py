@@ -262,7 +262,9 @@ def test_a_new_constraint_needs_a_data_migration_and_meets_an_offline_row(
     devices: Devices, order: int, constraint: str
 ) -> None:
     laptop, phone = devices
-    laptop.run(f"UPDATE n SET title = 'tea' WHERE id = 3; CREATE TABLE c ({KEY}, note INT REFERENCES n, text TEXT)")
+    laptop.run(
+        f"UPDATE n SET title = 'tea' WHERE id = 3; CREATE TABLE c ({KEY}, note INT NOT NULL REFERENCES n, text TEXT)"
+    )
     converge(laptop, phone)
     laptop.run("UPDATE n SET title = 'green tea' WHERE id = 3;" + constraint)
     phone.run("INSERT INTO n VALUES (4, 'tea', 'misfit'), (5, 'rye', 'fits'); INSERT INTO c VALUES (1, 4, 'child')")
@@ -320,6 +322,9 @@ def test_alembic_has_only_the_newer_revision(tmp_path: Path, order: int) -> None
 def test_rows_that_both_migrations_create_are_kept_once(devices: Devices) -> None:
     for device in devices:
         device.run(f"CREATE TABLE kinds ({KEY}, name TEXT); INSERT INTO kinds (name) VALUES ('food'), ('drink')")
+    devices[0].sync()
+    assert stop_of(devices[1]).choices == [["--same-rows kinds", "--distinct-rows kinds"]]
+    devices[1].sync(same_rows=["kinds"])
     converge(*devices)
     assert devices[0].ask("SELECT * FROM kinds") == [(1, "food"), (2, "drink")]
 

@@ -1,4 +1,4 @@
-"""Devices that share a SQLite file through a `MemoryGroup`, and the statements with which frameworks migrate it."""
+"""Devices that share a SQLite file within this process, and the statements with which frameworks migrate it."""
 
 from __future__ import annotations
 
@@ -10,13 +10,14 @@ from typing import Any
 
 from anvil.personaldb.engine.conflict_list import list_conflicts
 from anvil.personaldb.engine.declarations import Declarations
+from anvil.personaldb.engine.remote import Group
 from anvil.personaldb.engine.sync import Report, SharedFile
 from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import MemoryGroup
 
 
 class LocalDevice:
-    def __init__(self, folder: Path, group: MemoryGroup) -> None:
+    def __init__(self, folder: Path, group: Group) -> None:
         folder.mkdir()
         self.path, self.group = folder / "notes.db", group
         self.file = SharedFile(self.path, group)
@@ -58,7 +59,7 @@ def converge(*devices: LocalDevice) -> None:
     """Sync in this order, twice, and check that the devices and a new one have the same, verified content."""
     for device in (*devices, *devices):
         device.sync()
-    entries = len(devices[0].group.log)
+    entries = devices[0].group.head().index
     late = LocalDevice(devices[0].path.parent.with_name(f"late-{entries}"), devices[0].group)
     for device in (late, *devices):
         device.sync()

@@ -40,13 +40,17 @@ def align(database: apsw.Connection, plan: Plan, fills: Mapping[Name, Fill]) -> 
         mine = f"(SELECT {columns} FROM {plan.mine.file.table(own.table)})"
         tables = _Tables(layout, f"main.{name_of(name)}", mine, f"{THEIRS}.{name_of(name)}")
         if name not in inherited:
-            if own.columns.keys() == layout.columns.keys():
-                conflicts += _share_migrated_rows(database, tables, was_rebuilt=name in layout_of(plan.origin))
+            if name in layout_of(plan.origin) and own.columns.keys() == layout.columns.keys():
+                _share_rekeyed_rows(database, tables)
             continue
         for column in layout.value_columns:
             if column not in inherited[name].columns:
                 sides = (column in own.columns, column in plan.theirs.to_target[name].columns)
                 conflicts += _align_column(database, tables, column, sides, fills.get((name, column)))
+            elif layout_of(plan.origin)[inherited[name].table].columns[inherited[name].columns[column]].not_null:
+                continue
+            if layout.columns[column].not_null and column in own.columns:
+                _align_placeholders(database, tables, column, fills.get((name, column)))
     return conflicts
 
 
@@ -93,6 +97,18 @@ def _align_column(
         )
 
 
+def _align_placeholders(database: apsw.Connection, tables: _Tables, name: str, fill: Fill | None) -> None:
+    """Let an edit or a deletion win over the value with which the other side's migration has replaced NULL."""
+    layout, column = tables.layout, name_of(name)
+    for filled, other in ((tables.mine, tables.theirs), (tables.theirs, tables.mine)):
+        database.execute(
+            f"UPDATE {tables.base} AS b SET {column} = f.{column} FROM {filled} f "
+            f"WHERE {same_key(layout, 'f', 'b')} AND b.{column} IS NULL AND f.{column} = ? COLLATE BINARY "
+            f"AND NOT EXISTS (SELECT 1 FROM {other} o WHERE {same_key(layout, 'o', 'b')} AND o.{column} IS NULL)",
+            ("" if fill is None else fill.value,),
+        )
+
+
 def _update_base(database: apsw.Connection, tables: _Tables, column: str, value: str, condition: str) -> None:
     database.execute(
         f"UPDATE {tables.base} AS b SET {column} = {value} FROM {tables.mine} m "
@@ -121,18 +137,10 @@ def _values_of_deleted_rows(
         yield Conflict(layout.name, tuple(key), "the row was deleted while this column was added", name, None, value)
 
 
-def _share_migrated_rows(database: apsw.Connection, tables: _Tables, *, was_rebuilt: bool) -> Iterator[Conflict]:
-    """Keep once the rows that the same migration has put in a new table on both sides.
-
-    A single equal row may be a coincidence, and stays two unless a constraint forbids that.
-    """
-    layout = tables.layout
-    columns = ", ".join(map(name_of, layout.columns))
-    equal = f"FROM {tables.theirs} t WHERE EXISTS (SELECT 1 FROM {tables.mine} m WHERE {same_row(layout, 'm', 't')})"
-    is_certain = was_rebuilt or layout.unique_constraints or layout.unique_indexes or not layout.table.integer_key
-    count = database.execute(f"SELECT count(*) {equal}").get
-    if is_certain or count > 1:
-        database.execute(f"INSERT OR IGNORE INTO {tables.base} ({columns}) SELECT {columns} {equal}")
-    if not is_certain and count > 1:
-        what = f"this new table has {count} equal rows here and in the group, as after a data migration: kept once"
-        yield Conflict(layout.name, (), what)
+def _share_rekeyed_rows(database: apsw.Connection, tables: _Tables) -> None:
+    """Keep once the equal rows of a table to which both sides have given another primary key."""
+    columns = ", ".join(map(name_of, tables.layout.columns))
+    database.execute(
+        f"INSERT OR IGNORE INTO {tables.base} ({columns}) SELECT {columns} FROM {tables.theirs} t "
+        f"WHERE EXISTS (SELECT 1 FROM {tables.mine} m WHERE {same_row(tables.layout, 'm', 't')})"
+    )

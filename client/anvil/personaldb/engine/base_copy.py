@@ -151,7 +151,9 @@ class BaseCopy:
         last, _ = self.live_pages
         query = "SELECT document FROM _anvil_conflict WHERE entry > ?"
         found = (read_conflict(document) for (document,) in self.database.execute(query, (last,)))
-        return {(one.table, one.new_key or one.key) for one in found if one.brought_back}
+        formers = reversed(self.schema.former_names)
+        names = {old: name for name, column, old in formers if not column and old not in self.tables}
+        return {(names.get(one.table, one.table), one.new_key or one.key) for one in found if one.brought_back}
 
     def changed_since_equal(self) -> set[Place]:
         """By entries, since the live file was last as this one."""

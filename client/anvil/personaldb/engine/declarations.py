@@ -53,7 +53,7 @@ class Declarations:
                 continue
             raise SyncError(f"{flag('--reference', text)}: {problem}")
 
-    def check_tables(self, tables: Collection[str]) -> None:
+    def _check_tables(self, tables: Collection[str]) -> None:
         """Raise `SyncError` unless the declarations about rows name some of these tables, each in one way."""
         for option, names in (("--same-rows", self.same_rows), ("--distinct-rows", self.distinct_rows)):
             for name in names:
@@ -64,16 +64,28 @@ class Declarations:
                 if name in self.same_rows and name in self.distinct_rows:
                     raise SyncError(f"{name} has both --same-rows and --distinct-rows: give only one. Nothing was sent")
 
+    def without_renames_between(self, old: Schema, new: Schema) -> Declarations:
+        """Leave out the renames that the group has just made. A second swap of two names would undo the first."""
+        made = {
+            f"{table}.{former}={column}" if column else f"{former}={table}"
+            for table, column, former in set(new.former_names) - set(old.former_names)
+        }
+        return replace(self, renames=tuple(text for text in self.renames if text not in made))
+
     def fill_for(self, table: str, column: str) -> str | None:
         """Return the SQL expression that is declared for a column."""
         start = f"{table}.{column}="
         return next((text.removeprefix(start) for text in self.fills if text.startswith(start)), None)
 
-    def check_names(self, layouts: Sequence[Layout]) -> None:
+    def check_names(self, schemas: Sequence[Schema]) -> None:
         """Raise `SyncError` for a declaration with a name that none of these schemas has."""
+        layouts = [layout_of(schema) for schema in schemas]
         names = {name for layout in layouts for name in _names(layout)}
         tables = {name for layout in layouts for name in layout}
         columns = {column for layout in layouts for table in layout.values() for column in table.columns}
+        self._check_tables(sorted(tables))
+        if len(set(schemas)) == 1:
+            return  # Without a schema change the other flags have no effect, so a command can be repeated.
 
         def is_known(text: str, place: int) -> bool:
             old, new = text[:place], text[place + 1 :]

@@ -131,12 +131,15 @@ class TablePair:
         )
 
     def common_value(self, new: str, old: str | None) -> Fill | None:
-        """Return the value that most rows have in a new column, among those that had none in the old one."""
+        """Return the value that most rows have in a new column, among those that had none in the old one.
+
+        The value of a single row may be computed or entered by a user, so it counts only if it is zero or empty.
+        """
         rows = self.joined + ("" if old is None else f" WHERE o.{name_of(old)} IS NULL")
         counted = f"SELECT n.{name_of(new)} AS value, count(*) AS size FROM {rows} GROUP BY value COLLATE BINARY"
         source = f"FROM (SELECT value, size, sum(size) OVER () AS total FROM ({counted})) ORDER BY size DESC LIMIT 1"
         for value, size, total in selected(self.database, ("value", "size", "total"), source):
-            if size * 2 > total and value is not None and not isinstance(value, RawText):
+            if size * 2 > total and (size > 1 or not value) and value is not None and not isinstance(value, RawText):
                 return Fill(value, is_certain=size == total > 1)
         return None
 

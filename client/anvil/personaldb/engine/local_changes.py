@@ -123,6 +123,7 @@ def _touched(live: apsw.Connection, agreed: BaseCopy, image: Image) -> tuple[dic
         if leaves or found or changed & tree.inner:
             is_much = len(leaves) + len(found) > _MOST_RANGES
             is_odd = any(isinstance(value, RawText) for key in found for value in key)
+            is_odd |= agreed.tables[name].integer_key and not all(isinstance(key[0], int) for key in found)
             touched[name] = None if is_much or is_odd else Touched([tree.leaves[leaf] for leaf in leaves], found)
     return touched, pages
 

@@ -31,7 +31,10 @@ def merge(context: MergeContext) -> list[Conflict]:
         mine = difference(database, tables)
         if mine:
             apply_agreed(database, tables, apsw.Changeset.invert(mine))
-        apply_agreed(database, tables, context.changeset)
+        for name, row in apply_agreed(database, tables, context.changeset):
+            conflicts.append(
+                dropped_row(name, tables[name], row, "others sent it, but it breaks a constraint: left out")
+            )
         rejected = apply(database, tables, mine) if mine else []
         counted = _independently_changed(context, mine, rejected)
         for change in rejected:

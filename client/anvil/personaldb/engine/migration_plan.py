@@ -69,7 +69,6 @@ def make_plan(
     """`database` has the three files attached. Raise `DeclarationNeededError` if they leave the answer open."""
     schemas = [origin, *(step.schema for step in steps)]
     lineages = [_same_names(origin, origin), *(step.lineage for step in steps)]
-    declarations.check_names([layout_of(schema) for schema in (here, *schemas)])
     there, to_theirs = schemas[-1], compose(*lineages)
     base, mine, theirs = (
         AttachedFile(alias, layout_of(schema)) for alias, schema in ((ORIGIN, origin), (MINE, here), (THEIRS, there))

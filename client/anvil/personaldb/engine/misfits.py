@@ -10,14 +10,16 @@ import apsw
 from anvil.personaldb.engine.conflicts import Conflict, dropped_row
 from anvil.personaldb.engine.declarations import Declarations, flag
 from anvil.personaldb.engine.errors import DeclarationNeededError, SyncError
+from anvil.personaldb.engine.orphans import Detacher
+from anvil.personaldb.engine.row_references import find_references
 from anvil.personaldb.format.conversion import enforce_constraints, make_derived, relax_tables
 from anvil.personaldb.format.errors import NotShareable
-from anvil.personaldb.format.layout import TableLayout, layout_of, same_row
+from anvil.personaldb.format.layout import TableLayout, layout_of, same_key, same_row
 from anvil.personaldb.format.lineage import Name, by_name
 from anvil.personaldb.format.migration import Fill
-from anvil.personaldb.format.schema import Schema, make_schema, tables_of
-from anvil.personaldb.format.tables import ROW_ERRORS, delete_row, find_row, keyed, put_row, references
-from anvil.personaldb.format.values import Row, bound, equal, name_of, selected
+from anvil.personaldb.format.schema import Schema, make_schema
+from anvil.personaldb.format.tables import ROW_ERRORS, find_row, keyed, put_row
+from anvil.personaldb.format.values import Row, bound, name_of, selected
 
 
 def fill_required_columns(
@@ -80,8 +82,10 @@ def enforce(database: apsw.Connection, schema: Schema, agreed: str | None) -> li
     """
     enforcer = _Enforcer(database, schema, agreed)
     enforce_constraints(database, schema, enforcer.copy_rows)
-    enforcer.remove_orphans()
-    return enforcer.conflicts
+    if not enforcer.conflicts:
+        return []
+    detacher = Detacher(database, layout_of(schema), find_references(database, schema), enforcer.group_row)
+    return enforcer.conflicts + detacher.detach_children(enforcer.conflicts)
 
 
 def complete_new_file(database: apsw.Connection, schema: Schema) -> list[Conflict]:
@@ -106,7 +110,6 @@ class _Enforcer:
     def __init__(self, database: apsw.Connection, schema: Schema, agreed: str | None) -> None:
         self._database, self._schema, self._agreed = database, schema, agreed
         self._layout = layout_of(schema)
-        self._left_out: list[tuple[str, Row]] = []
         self.conflicts: list[Conflict] = []
 
     def copy_rows(self, name: str, former: str) -> None:
@@ -122,40 +125,18 @@ class _Enforcer:
     def _copy_each(self, table: TableLayout, former: str, insert: str) -> None:
         database, order, rejected = self._database, ", ".join(map(name_of, table.key)), []
         if self._agreed is not None:
-            agreed = f"SELECT 1 FROM {self._agreed}.{name_of(table.name)} a WHERE {same_row(table, 'a', 'r')}"
-            order = f"NOT EXISTS ({agreed}), {order}"
+            is_absent = f"NOT EXISTS (SELECT 1 FROM {self._agreed}.{name_of(table.name)} a WHERE"
+            order = f"{is_absent} {same_row(table, 'a', 'r')}), {is_absent} {same_key(table, 'a', 'r')}), {order}"
         for key in selected(database, table.key, f"FROM main.{former} r ORDER BY {order}"):
             try:
                 database.execute(f"{insert} WHERE {keyed(table.table, key)}", bound(key))
             except ROW_ERRORS as error:
                 rejected.append((find_row(database, "main", former, table.table, key) or (), str(error)))
         for row, reason in rejected:
-            self._leave_out(table, row, f"it does not fit the schema ({reason}): left out")
+            what = f"it does not fit the schema ({reason}): left out"
+            self.conflicts.append(dropped_row(table.name, table.table, row, what))
+            if agreed := self.group_row(table.name, table.table.key_of(row)):
+                put_row(database, table.name, table.table, agreed)
 
-    def _leave_out(self, table: TableLayout, row: Row, what: str, unless_same_in: Collection[str] = ()) -> None:
-        conflict = dropped_row(table.name, table.table, row, what)
-        self.conflicts.append(conflict)
-        self._left_out.append((table.name, row))
-        if self._agreed and (agreed := find_row(self._database, self._agreed, table.name, table.table, conflict.key)):
-            places = [table.table.columns.index(column) for column in unless_same_in]
-            if not places or any(agreed[place] != row[place] for place in places):
-                put_row(self._database, table.name, table.table, agreed)
-
-    def remove_orphans(self) -> None:
-        """Leave out the rows whose foreign key refers to a row that was left out."""
-        database = self._database
-        declared = references(database, tables_of(database)) if self._left_out else []
-        while self._left_out:
-            name, row = self._left_out.pop()
-            values = {column.lower(): value for column, value in zip(self._layout[name].columns, row, strict=True)}
-            for reference in (one for one in declared if one.parent == name):
-                sources, targets = zip(*reference.columns, strict=True)
-                wanted = [values.get(target.lower()) for target in targets]
-                if selected(database, targets, f"FROM main.{name_of(name)} WHERE {equal(targets, wanted)}", wanted):
-                    continue
-                child = self._layout[reference.child]
-                orphans = f"FROM main.{name_of(child.name)} WHERE {equal(sources, wanted)}"
-                for orphan in selected(database, child.columns, orphans, wanted):
-                    delete_row(database, child.name, child.table, tuple(orphan[place] for place in child.table.key))
-                    stored = [source for source in sources if source in child.columns] or child.key
-                    self._leave_out(child, orphan, f"its row of {name} was left out: left out too", stored)
+    def group_row(self, name: str, key: Row) -> Row | None:
+        return find_row(self._database, self._agreed, name, self._layout[name].table, key) if self._agreed else None

@@ -17,10 +17,11 @@ from anvil.personaldb.engine.evidence import AttachedFile, infer_fills
 from anvil.personaldb.engine.local_changes import require_keys
 from anvil.personaldb.engine.migration_plan import ORIGIN
 from anvil.personaldb.engine.renames import Hints, infer_lineage
+from anvil.personaldb.engine.resurrected_rows import flagged, renamed_places
 from anvil.personaldb.format.conversion import begin_migration, finish_migration, make_derived
 from anvil.personaldb.format.errors import NotShareable
 from anvil.personaldb.format.layout import layout_of
-from anvil.personaldb.format.lineage import by_name
+from anvil.personaldb.format.lineage import added_volatile_columns, by_name
 from anvil.personaldb.format.migration import Migration
 from anvil.personaldb.format.schema import Schema, read_schema, tables_of
 from anvil.personaldb.format.tables import attach, compare_with, difference, opened
@@ -43,6 +44,7 @@ def prepare_migration(path: Path, agreed: BaseCopy, declarations: Declarations, 
                 relaxed = begin_migration(trial, agreed.schema, migration)
                 compare_with(live, trial_path)
                 changes = difference(live, tables_of(live))
+            changes = flagged(changes, renamed_places(agreed.brought_back, migration.lineage or {}))
             is_whole = len(changes) <= max_change_bytes
             migration = replace(migration, changes=changes if is_whole else b"")
             _try(trial, migration, relaxed, None if is_whole else len(changes))
@@ -53,7 +55,6 @@ def _infer(live: apsw.Connection, former: Schema, declarations: Declarations) ->
     schema = read_schema(live)
     require_keys(live, tables_of(live))
     old, new = AttachedFile(ORIGIN, layout_of(former)), AttachedFile("main", layout_of(schema))
-    declarations.check_names([old.layout, new.layout])
     lineage = infer_lineage(live, old, new, declarations, Hints())
     return Migration(schema, lineage, infer_fills(live, old, new, lineage))
 
@@ -76,10 +77,5 @@ def _try(trial: apsw.Connection, migration: Migration, relaxed: Collection[str],
 def _is_plain(former: Schema, migration: Migration) -> bool:
     """Return whether the schema document alone has the same effect. Earlier releases can apply that."""
     old, new = layout_of(former), layout_of(migration.schema)
-    lineage = by_name(old, new)
-    has_volatile_default = any(
-        column.has_volatile_default and name not in source.columns
-        for table, source in lineage.items()
-        for name, column in new[table].columns.items()
-    )
-    return migration.lineage == lineage and not (migration.fills or migration.changes or has_volatile_default)
+    has_more = migration.fills or migration.changes or added_volatile_columns(old, new)
+    return migration.lineage == by_name(old, new) and not has_more

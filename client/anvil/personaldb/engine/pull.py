@@ -29,8 +29,7 @@ from anvil.personaldb.engine.merge_context import MergeContext, MergeHistory
 from anvil.personaldb.engine.migration_plan import Plan
 from anvil.personaldb.engine.rebase import rebasing
 from anvil.personaldb.engine.remote import Received
-from anvil.personaldb.engine.resurrected_rows import Place, inserted_in, returned_in
-from anvil.personaldb.format.conversion import renamed_references
+from anvil.personaldb.engine.resurrected_rows import inserted_in, renamed_places, returned_in
 from anvil.personaldb.format.entries import Kind, read_statement
 from anvil.personaldb.format.layout import layout_of
 from anvil.personaldb.format.migration import Migration, read_migration
@@ -81,7 +80,6 @@ def take(
             received = _take_across_schemas(path, agreed, chain([new], later), policy, declarations)
         else:
             received = sum(map(_is_changeset, new))
-            declarations.check_tables(tables_of(live))
             schema = declarations.with_references(_with_later_references(agreed.schema, new))
             for segment in _segments(new):
                 agreed.append(
@@ -129,30 +127,17 @@ def _take_across_schemas(
         for batch in batches:
             rebase.add(batch)
         first, last = agreed.head[0], rebase.theirs.head[0]
-        declarations.check_tables({**tables_of(live), **rebase.theirs.tables})
         has_migrated = _has_migrated(live, agreed)
 
-        def payloads() -> Iterator[bytes]:
-            return (entry.payload for _, entry in rebase.theirs.entries(first) if _is_changeset(entry))
-
-        def merge_changes(theirs: bytes, plan: Plan) -> list[Conflict]:
-            names = {source.table: name for name, source in plan.origin_to_target.items()}
-
-            def renamed(places: Iterable[Place]) -> set[Place]:
-                return {(names[table], key) for table, key in places if table in names}
-
+        def merge_changes(theirs: bytes, plan: Plan, schema: Schema) -> list[Conflict]:
+            created_by_both = (plan.mine.to_target.keys() & plan.theirs.to_target.keys()) - plan.origin_to_target.keys()
             history = MergeHistory(
-                renamed(agreed.brought_back),
-                renamed(returned_in(payloads())),
-                renamed(inserted_in(payloads())),
-                cache(lambda: renamed(agreed.changed_since_equal())),
-                has_migrated,
+                renamed_places(agreed.brought_back, plan.mine.to_target, plan.origin_to_target),
+                renamed_places(rebase.returned, plan.theirs.to_target),
+                renamed_places(rebase.inserted, plan.theirs.to_target),
+                cache(lambda: renamed_places(agreed.changed_since_equal(), plan.origin_to_target)),
+                has_migrated or bool(created_by_both),
             )
-            references = (
-                *renamed_references(rebase.theirs.schema, plan.theirs.to_target),
-                *renamed_references(declarations.with_references(plan.mine.schema), plan.mine.to_target),
-            )
-            schema = declarations.with_references(replace(plan.target, references=references))
             return merge(MergeContext(live, schema, theirs, history, policy=policy, declarations=declarations))
 
         def work() -> list[Conflict]:

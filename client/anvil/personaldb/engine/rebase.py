@@ -27,6 +27,7 @@ from anvil.personaldb.engine.frameworks import ALEMBIC, DJANGO, has_records
 from anvil.personaldb.engine.migration_plan import MINE, ORIGIN, THEIRS, Plan, Step, make_plan
 from anvil.personaldb.engine.misfits import enforce, fill_required_columns
 from anvil.personaldb.engine.remote import Received
+from anvil.personaldb.engine.resurrected_rows import Place, inserted_in, renamed_places, returned_in
 from anvil.personaldb.engine.schema_comparison import is_equivalent
 from anvil.personaldb.format.conversion import (
     changed_tables,
@@ -35,17 +36,18 @@ from anvil.personaldb.format.conversion import (
     make_derived,
     rebuild_tables,
     relax_tables,
+    renamed_references,
 )
 from anvil.personaldb.format.entries import Kind, read_statement
 from anvil.personaldb.format.layout import TableLayout, layout_of, same_key
 from anvil.personaldb.format.lineage import Name, renamed, with_same_keys
 from anvil.personaldb.format.migration import Fill, read_migration
-from anvil.personaldb.format.schema import make_schema, read_schema, tables_of
+from anvil.personaldb.format.schema import Schema, make_schema, read_schema, tables_of
 from anvil.personaldb.format.tables import attach, compare_with, difference, opened
 from anvil.personaldb.format.values import name_of
 
-Merge = Callable[[bytes, Plan], list[Conflict]]
-"""Merges a changeset into the live file, which has the base attached."""
+Merge = Callable[[bytes, Plan, Schema], list[Conflict]]
+"""Merges a changeset into the live file, which has the tables of the schema and the base attached."""
 
 
 class Rebase:
@@ -60,14 +62,25 @@ class Rebase:
         """The base copy as it will be after the new entries."""
         self.theirs.database.execute("PRAGMA synchronous = OFF")
         self._steps: list[Step] = []
+        self.returned: set[Place] = set()
+        self.inserted: set[Place] = set()
+        """The rows that the new entries bring back and insert, under the group's newest table names."""
 
     def add(self, entries: Iterable[Received]) -> None:
         """Apply the next entries to the copy."""
-        for is_schema, found in groupby(entries, lambda entry: read_statement(entry.statement).kind is Kind.SCHEMA):
-            if not is_schema:
-                self.theirs.append(list(found))
-            for entry in found if is_schema else ():
-                self._add_migration(entry)
+        for kind, found in groupby(entries, lambda entry: read_statement(entry.statement).kind):
+            batch = list(found)
+            if kind is Kind.SCHEMA:
+                for entry in batch:
+                    self._add_migration(entry)
+                continue
+            self.theirs.append(batch)
+            if kind is Kind.CHANGESET:
+                self._note_rows([entry.payload for entry in batch])
+
+    def _note_rows(self, changesets: list[bytes]) -> None:
+        self.returned |= returned_in(changesets)
+        self.inserted |= inserted_in(changesets)
 
     def _add_migration(self, entry: Received) -> None:
         """Convert the base too, and give its new columns the values that they have right after the migration."""
@@ -78,6 +91,8 @@ class Rebase:
         layout = layout_of(migration.schema)
         lineage = with_same_keys(lineage_of(old, migration), layout_of(old), layout)
         self._steps.append(Step(self.theirs.schema, lineage, migration.fills))
+        self.returned, self.inserted = renamed_places(self.returned, lineage), renamed_places(self.inserted, lineage)
+        self._note_rows([migration.changes])
         with _scratch(self._base_path, {THEIRS: self._theirs_path}) as base:
             relax_tables(base, migration.schema, lineage)
             for name, source in lineage.items():
@@ -107,13 +122,18 @@ class Rebase:
         attach(live, THEIRS, self._theirs_path)
         _copy_new_columns(live, plan)
         conflicts += _drop_duplicate_records(live, plan)
-        conflicts += merge(changes, plan) if changes else []
+        references = (
+            *renamed_references(self.theirs.schema, plan.theirs.to_target),
+            *renamed_references(declarations.with_references(plan.mine.schema), plan.mine.to_target),
+        )
+        schema = declarations.with_references(replace(plan.target, references=references))
+        conflicts += merge(changes, plan, schema) if changes else []
         tables = [layout_of(plan.target)[name] for name in sorted(relaxed)]
         wording = (
             ("rows of others", "Sync") if plan.is_ahead else ("unsent rows", "Run the migration here first, or sync")
         )
         conflicts += fill_required_columns(live, tables, fills, declarations, wording)
-        conflicts += enforce(live, plan.target, THEIRS)
+        conflicts += enforce(live, schema, THEIRS)
         make_derived(live, plan.target)
         return conflicts
 

@@ -59,7 +59,9 @@ class _Matching:
             self.pairs[new] = old
 
     def pair_known(self, declarations: Declarations, hints: Mapping[str, str | None], *, are_binding: bool) -> None:
-        """Pair by declarations, then by the group's migrations, then by equal names."""
+        """Pair by binding hints, then by declarations, then by equal names, then by other hints."""
+        if are_binding:
+            self._pair_hinted(hints)
         for old in list(self.gone):
             names = [prefix + old for prefix in self._prefixes]
             if any(name in declarations.drops for name in names):
@@ -68,8 +70,6 @@ class _Matching:
                 if any(f"{name}={new}" in declarations.renames for name in names):
                     self.pair(old, new)
                     self.declared.add(new)
-        if are_binding:
-            self._pair_hinted(hints)
         added = {name.lower(): name for name in self.added}
         for old in list(self.gone):
             self.pair(old, added.get(old.lower(), ""))

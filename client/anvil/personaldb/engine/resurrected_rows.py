@@ -12,6 +12,7 @@ from typing import Any
 
 import apsw
 
+from anvil.personaldb.format.lineage import Lineage
 from anvil.personaldb.format.schema import Table
 from anvil.personaldb.format.tables import joined
 from anvil.personaldb.format.values import Row, alone, row_with_key
@@ -46,6 +47,12 @@ def inserted_in(changesets: Iterable[bytes]) -> set[Place]:
 def changed_in(changesets: Iterable[bytes]) -> set[Place]:
     """Rows that have a number."""
     return {place for change in _changes(changesets) if (place := _place(change))}
+
+
+def renamed_places(places: Iterable[Place], *lineages: Lineage) -> set[Place]:
+    """Return the places under the later names of their tables. The last lineage that knows a name decides."""
+    names = {source.table: name for lineage in lineages for name, source in lineage.items()}
+    return {(names.get(table, table), key) for table, key in places}
 
 
 def most_alike(table: Table, versions: Sequence[Row], others: Mapping[Row, Row]) -> Row | None:

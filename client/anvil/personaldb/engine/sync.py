@@ -7,7 +7,7 @@ import os
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import astuple, dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
@@ -42,7 +42,7 @@ from anvil.personaldb.format.entries import (
     read_statement,
     sha256,
 )
-from anvil.personaldb.format.schema import NotShareable, read_schema, tables_of
+from anvil.personaldb.format.schema import NotShareable, read_document, read_schema, tables_of
 from anvil.personaldb.format.sequences import read_sequences
 from anvil.personaldb.format.tables import parts, tagged
 
@@ -214,11 +214,22 @@ class SharedFile:
         if not self._path.exists():
             remember_age(self._path, agreed)
             return
-        if self._declarations.references:
-            with closing(open_live(self._path)) as live:
-                self._declarations.check_references(read_schema(live))
+        if any(astuple(self._declarations)):
+            self._check_declarations(agreed)
         if not self._declarations.allow_deletions:
             check_age(self._path, agreed)
+
+    def _check_declarations(self, agreed: BaseCopy) -> None:
+        """Check the names once, against every schema that this sync will pass through."""
+        with closing(open_live(self._path)) as live:
+            schemas = [read_schema(live), agreed.schema]
+        self._declarations.check_references(schemas[0])
+        try:
+            self._declarations.check_names(schemas)
+        except SyncError:
+            entries = (entry for batch in self._new_batches(agreed) for entry in batch)
+            documents = (one.payload for one in entries if read_statement(one.statement).kind is Kind.SCHEMA)
+            self._declarations.check_names([*schemas, *map(read_document, documents)])
 
     def _receive(self, agreed: BaseCopy, report: Report, policy: Policy) -> None:
         while True:
@@ -241,9 +252,11 @@ class SharedFile:
                     continue
                 make_live_file(self._path, agreed)
             later = self._batches_after(entries, head.index)
+            before = agreed.schema
             report.received += take(
                 self._path, agreed, entries, later=later, policy=policy, declarations=self._declarations
             )
+            self._declarations = self._declarations.without_renames_between(before, agreed.schema)
             if not entries or agreed.head[0] >= head.index:
                 return
 

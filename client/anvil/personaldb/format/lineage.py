@@ -36,6 +36,16 @@ def by_name(old: Layout, new: Layout, *, ignore_case: bool = False) -> Lineage:
     return result
 
 
+def added_volatile_columns(old: Layout, new: Layout) -> list[Name]:
+    """Return the new columns whose default would give the existing rows other values on each device."""
+    return [
+        (table, name)
+        for table, source in by_name(old, new).items()
+        for name, column in new[table].columns.items()
+        if column.has_volatile_default and name not in source.columns
+    ]
+
+
 def compose(first: Lineage, *others: Lineage) -> Lineage:
     """Return the lineage of several changes in a row."""
     for second in others:

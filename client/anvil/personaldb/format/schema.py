@@ -102,7 +102,9 @@ def read_document(data: bytes) -> Schema:
         formers = tuple((str(name), str(column), str(old)) for name, column, old in fields.get("former_names", ()))
         sequences = tuple((str(name), int(number)) for name, number in fields.get("sequences", ()))
         versions = int(fields["user_version"]), int(fields["application_id"])
-        return Schema(statements, *versions, declared, formers, sequences)
+        schema = Schema(statements, *versions, declared, formers, sequences)
+        schema.document()  # fails for a lone surrogate, which JSON can express and SQLite cannot store
+        return schema
     except (KeyError, TypeError, ValueError, OverflowError, RecursionError) as error:
         if isinstance(error, NotShareable):
             raise

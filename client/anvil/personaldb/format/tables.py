@@ -277,8 +277,8 @@ def fits(database: apsw.Connection, tables: Tables, changeset: bytes) -> bool:
     return True
 
 
-def apply_agreed(database: apsw.Connection, tables: Tables, changeset: bytes) -> None:
-    """To a main file that is as its author's was. All who do this get the same, even where it was not."""
+def apply_agreed(database: apsw.Connection, tables: Tables, changeset: bytes) -> list[tuple[str, Row]]:
+    """Apply an accepted changeset with the same result everywhere, and return the rows that a constraint rejects."""
     left_out = apply(database, tables, changeset)
     # Rows that swap values which must be unique are in each other's way: all go, then all come.
     coming: list[tuple[Change, Row]] = []
@@ -295,8 +295,7 @@ def apply_agreed(database: apsw.Connection, tables: Tables, changeset: bytes) ->
             delete_row(database, change.table, table, change.key(table))
         if coming_row is not None:
             coming.append((change, coming_row))
-    for change, row in coming:
-        put_row(database, change.table, tables[change.table], row)
+    return [(one.table, row) for one, row in coming if not put_row(database, one.table, tables[one.table], row)]
 
 
 def merged(row: Row, new: Row | None) -> Row:
