@@ -1,5 +1,6 @@
 """`make file-histories`: three people write in their copies of a file and sync now and then; answers get lost and syncs
-are killed. In the end all files must be equal and verify, and no note may be lost or there twice.
+are killed. In the end all files must be equal and verify, and pass the checks of the workload
+(`tests/support/histories`).
 
 A seed gives the same history each time. Ends with status 1 where one failed, and prints the command that shows it.
 """
@@ -25,25 +26,19 @@ import apsw
 
 from anvil.personaldb.engine import sync
 from anvil.personaldb.engine.conflicts import Policy
+from anvil.personaldb.engine.declarations import Declarations
+from anvil.personaldb.engine.errors import DeclarationNeededError
 from anvil.personaldb.engine.sync import SharedFile
 from anvil.personaldb.engine.verify import verify
-from anvil.personaldb.format import entries
+from anvil.personaldb.format import entries, layout, schema
 from tests.support.doubles.memory_group import AnswerLost, MemoryGroup
+from tests.support.histories.notes import Notes
+from tests.support.histories.shop import Shop
 
 MEMORY = Path("/dev/shm")
 """A kill loses nothing that was written, so waiting for a drive would show nothing."""
 TOLD_EVERY = 100
-SCHEMA = """
-    CREATE TABLE notes (id INTEGER PRIMARY KEY, title TEXT NOT NULL, body TEXT, mark TEXT);
-    CREATE TABLE tags (name TEXT PRIMARY KEY, colour TEXT);
-    CREATE TABLE note_tags (
-        note INTEGER REFERENCES notes (id) ON DELETE CASCADE, tag TEXT REFERENCES tags, PRIMARY KEY (note, tag)
-    ) WITHOUT ROWID;
-    CREATE TABLE places (id INTEGER PRIMARY KEY AUTOINCREMENT, place INTEGER UNIQUE, length INT AS (length(place)));
-    CREATE TABLE counts (name TEXT PRIMARY KEY, number INTEGER NOT NULL);
-    INSERT INTO counts VALUES ('notes', 0);
-    CREATE TRIGGER counted AFTER INSERT ON notes BEGIN UPDATE counts SET number = number + 1; END;
-"""
+WORKLOADS = ("notes", "shop")
 
 
 class Killed(BaseException):
@@ -51,9 +46,9 @@ class Killed(BaseException):
 
 
 @contextmanager
-def killed_sometime(chance: random.Random, seen: Counter[str]) -> Iterator[None]:
+def killed_sometime(chance: random.Random, seen: Counter[str], scale: int) -> Iterator[None]:
     """Before any statement of the sync: from there on SQLite does nothing more, and open transactions are lost."""
-    left = chance.choice((5, 40, 110, 300)) * chance.random()
+    left = chance.choice((5, 40, 110, 300)) * chance.random() * scale
 
     def live_on(*_: Any) -> bool:
         nonlocal left
@@ -75,50 +70,28 @@ def killed_sometime(chance: random.Random, seen: Counter[str]) -> Iterator[None]
 
 
 class Person:
-    def __init__(self, folder: Path, group: MemoryGroup, chance: random.Random) -> None:
+    def __init__(self, folder: Path, group: MemoryGroup, chance: random.Random, workload: Notes | Shop) -> None:
         folder.mkdir()
         self.path = folder / "notes.db"
-        self.file = SharedFile(self.path, group)
-        self._chance = chance
+        self._group, self._chance, self._workload = group, chance, workload
 
-    def write(self, written: set[str], deleted: set[str]) -> None:
-        chance = self._chance
+    def write(self) -> None:
         with closing(sqlite3.connect(self.path)) as database, database:
-            database.execute("PRAGMA foreign_keys = ON")
-            notes = [row for (row,) in database.execute("SELECT id FROM notes ORDER BY id")]
-            tags = [row for (row,) in database.execute("SELECT name FROM tags ORDER BY name")]
-            places = [row for (row,) in database.execute("SELECT id FROM places ORDER BY id")]
-            action = chance.randrange(9)
-            if action < 3 or not notes:
-                mark = f"{self.path.parent.name}-{len(written)}"
-                database.execute("INSERT INTO notes (title, mark) VALUES (?, ?)", (f"note {mark}", mark))
-                written.add(mark)
-            elif action == 3:
-                column = chance.choice(("title", "body"))
-                value = str(chance.random())
-                database.execute(f"UPDATE notes SET {column} = ? WHERE id = ?", (value, chance.choice(notes)))
-            elif action == 4:
-                note = chance.choice(notes)
-                deleted.update(row for (row,) in database.execute("SELECT mark FROM notes WHERE id = ?", (note,)))
-                database.execute("DELETE FROM notes WHERE id = ?", (note,))
-            elif action == 5:
-                name = chance.choice("abc")
-                database.execute("INSERT OR REPLACE INTO tags VALUES (?, ?)", (name, str(chance.random())))
-            elif action == 6 and tags:
-                database.execute(
-                    "INSERT OR IGNORE INTO note_tags VALUES (?, ?)", (chance.choice(notes), chance.choice(tags))
-                )
-            elif action == 7:
-                database.execute("INSERT OR IGNORE INTO places (place) VALUES (?)", (chance.randrange(9),))
-            elif len(places) > 1:  # two rows swap what must be unique
-                first, second = chance.sample(places, 2)
-                values = dict(database.execute("SELECT id, place FROM places"))
-                database.execute("UPDATE places SET place = NULL WHERE id = ?", (first,))
-                database.execute("UPDATE places SET place = ? WHERE id = ?", (values[first], second))
-                database.execute("UPDATE places SET place = ? WHERE id = ?", (values[second], first))
+            self._workload.write(database)
 
     def sync(self) -> None:
-        self.file.sync(self._chance.choice(list(Policy)))
+        """Sync, and answer each question truthfully."""
+        policy, declarations, asked = self._chance.choice(list(Policy)), Declarations(allow_deletions=True), []
+        while True:
+            try:
+                SharedFile(self.path, self._group, declarations).sync(policy)
+                return
+            except DeclarationNeededError as error:
+                if isinstance(self._workload, Notes) or error.choices in asked:
+                    raise
+                asked.append(error.choices)
+                for choices in error.choices:
+                    declarations = self._workload.declare(declarations, choices, self.path, self._group)
 
     def rows(self) -> dict[str, Any]:
         with closing(sqlite3.connect(self.path)) as database:
@@ -131,20 +104,21 @@ class Person:
             }
 
 
-def live_through(seed: int, folder: Path) -> Counter[str]:
+def live_through(name: str, seed: int, folder: Path) -> Counter[str]:
     """Raises where a rule is broken. What has happened."""
+    layout._layout.cache_clear()  # A kill counts statements, so earlier histories must not save any.
+    schema._described.clear()
     chance = random.Random(seed)
     group = MemoryGroup(chance)
-    people = [Person(folder / name, group, chance) for name in "abc"]
-    with closing(sqlite3.connect(people[0].path)) as database:
+    seen = Counter[str]()
+    workload = Notes(chance) if name == "notes" else Shop(chance, seen)
+    people = [Person(folder / device, group, chance, workload) for device in "abc"]
+    with closing(sqlite3.connect(people[0].path)) as database, database:
         if seed % 2:
             database.execute("PRAGMA journal_mode = WAL")
-        database.executescript(SCHEMA)
-    written: set[str] = set()
-    deleted: set[str] = set()
-    seen = Counter[str]()
+        workload.create(database)
     with patch.object(sync, "SNAPSHOT_ENTRIES", 8 if seed % 3 else 1000):
-        people[0].file.create()
+        SharedFile(people[0].path, group).create()
         for person in people[1:]:
             person.sync()
         group.loss = 0.1
@@ -152,9 +126,9 @@ def live_through(seed: int, folder: Path) -> Counter[str]:
             person = chance.choice(people)
             try:
                 if chance.random() < 0.7:
-                    person.write(written, deleted)
+                    person.write()
                 elif chance.random() < 0.3:
-                    with killed_sometime(chance, seen):
+                    with killed_sometime(chance, seen, 1 if name == "notes" else 4):
                         person.sync()
                 else:
                     person.sync()
@@ -162,9 +136,10 @@ def live_through(seed: int, folder: Path) -> Counter[str]:
                 seen["lost answers"] += 1
         group.loss = 0.0
         _sync_to_the_end(people, group)
-        people.append(Person(folder / "late", group, chance))
+        people.append(Person(folder / "late", group, chance, workload))
         people[-1].sync()
-    _judge(people, written - deleted, len(group.log))
+    _judge(people, len(group.log))
+    workload.check([person.path for person in people])
     seen["entries"] = len(group.log)
     return seen
 
@@ -180,13 +155,10 @@ def _sync_to_the_end(people: list[Person], group: MemoryGroup) -> None:
     raise AssertionError("somebody has always something to send")
 
 
-def _judge(people: list[Person], kept: set[str], last: int) -> None:
+def _judge(people: list[Person], last: int) -> None:
     first, *others = [person.rows() for person in people]
     for person, rows in zip(people[1:], others, strict=True):
         assert rows == first, f"{person.path} has {rows}, {people[0].path} has {first}"
-    marks = Counter(row[3] for row in first["notes"])
-    assert kept <= marks.keys(), f"notes that are lost: {kept - marks.keys()}"
-    assert marks.total() == len(marks), f"notes that are there twice: {marks - Counter(marks.keys())}"
     for person in people:
         checked = verify(person.path)
         assert (checked.faults, checked.unsent, checked.entries) == ((), 0, last), f"{person.path}: {checked}"
@@ -205,17 +177,19 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="make file-histories", description=__doc__)
     parser.add_argument("--histories", type=int, default=10_000, help="how many (default 10000)")
     parser.add_argument("--first", type=int, default=0, help="the seed of the first (default 0)")
+    parser.add_argument("--workload", choices=WORKLOADS, help="only this one (default: each seed runs both)")
     options = parser.parse_args()
     _save_time()
     failed, seen = [], Counter[str]()
     for done, seed in enumerate(range(options.first, options.first + options.histories), 1):
-        with tempfile.TemporaryDirectory(dir=MEMORY if MEMORY.is_dir() else None) as folder:
-            try:
-                seen += live_through(seed, Path(folder))
-            except Exception:  # whatever a sync raises is a finding
-                failed.append(seed)
-                again = f'make file-histories HISTORIES=1 ARGS="--first {seed}"'
-                print(f"seed {seed} failed: {again}\n{traceback.format_exc()}", flush=True)
+        for name in [options.workload] if options.workload else WORKLOADS:
+            with tempfile.TemporaryDirectory(dir=MEMORY if MEMORY.is_dir() else None) as folder:
+                try:
+                    seen += live_through(name, seed, Path(folder))
+                except Exception:  # whatever a sync raises is a finding
+                    failed.append(seed)
+                    again = f'make file-histories HISTORIES=1 ARGS="--first {seed} --workload {name}"'
+                    print(f"seed {seed} failed: {again}\n{traceback.format_exc()}", flush=True)
         if done % TOLD_EVERY == 0 or done == options.histories:
             counts = "".join(f"{count} {name}, " for name, count in sorted(seen.items()))
             cost = f"{time.process_time() / done:.2f} s of CPU each"

@@ -20,7 +20,7 @@ from tests.support.node_process import ROOT, Software
 
 RELEASES = ROOT / "tests" / "upgrade" / "releases.txt"
 CACHE = ROOT / ".cache" / "releases"
-_REQUIREMENTS = ("build", "base", "embedded", "select")
+_REQUIREMENTS = ("build", "base", "embedded", "select", "personaldb")
 """What `make install` takes."""
 
 
@@ -123,6 +123,7 @@ def _git(*arguments: str) -> bytes:
 def _python(root: Path) -> Path:
     """An interpreter with what the version requires: this one, where that is the same."""
     files = [Path("requirements") / f"{name}.txt" for name in _REQUIREMENTS]
+    files = [file for file in files if (root / file).exists()]
     wanted = [(root / file).read_bytes() for file in files]
     if wanted == [(ROOT / file).read_bytes() for file in files]:
         return Path(sys.executable)

@@ -6,7 +6,6 @@ import json
 import os
 import sqlite3
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -15,7 +14,7 @@ from typing import Any
 import psycopg
 
 from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
-from tests.support.node_process import ROOT, compile_once
+from tests.support.node_process import PRESENT, Software, compile_once
 from tests.support.s3_node import App, S3Node
 
 SCHEMA = "CREATE TABLE notes (id INTEGER PRIMARY KEY, title TEXT, body TEXT)"
@@ -24,8 +23,9 @@ SCHEMA = "CREATE TABLE notes (id INTEGER PRIMARY KEY, title TEXT, body TEXT)"
 class Device:
     """A folder of a person, and what is done there."""
 
-    def __init__(self, folder: Path, app: App) -> None:
+    def __init__(self, folder: Path, app: App, software: Software = PRESENT) -> None:
         folder.mkdir()
+        self.software = software
         self.folder, self.file = folder, folder / "notes.db"
         self.environment = {
             **os.environ,
@@ -41,7 +41,7 @@ class Device:
         self.environment["AWS_ENDPOINT_URL"] = app.url
 
     def start(self, *arguments: str) -> subprocess.Popen[str]:
-        command = [sys.executable, str(ROOT / "manage.py"), "personaldb", *arguments]
+        command = self.software.command("personaldb", *arguments)
         pipe = subprocess.PIPE
         return subprocess.Popen(command, cwd=self.folder, env=self.environment, stdout=pipe, stderr=pipe, text=True)
 
