@@ -1,4 +1,7 @@
-"""The numbers behind the console's charts: workers write what they served, one steward of the region the rest."""
+"""Collects the statistics for the console's charts.
+
+Each worker records its own traffic. One steward per region records stored data and drive usage.
+"""
 
 from __future__ import annotations
 
@@ -23,21 +26,24 @@ from dataplane.traffic import Tally, Traffic
 logger = logging.getLogger(__name__)
 
 FIRST_SECONDS: Final = 5.0
-"""From the first request after a pause until it is written."""
+"""The delay before statistics are written for the first request after an idle period."""
 WRITE_EVERY_SECONDS: Final = 60.0
 UNWRITTEN_LIMIT: Final = 50_000
-"""Rows that wait for a database that does not answer; some 20 MB."""
+"""The maximum number of rows buffered while the database is unavailable (about 20 MB)."""
 
 MEASURE_EVERY_SECONDS: Final = 300.0
 MEASURE_IDLE_SECONDS: Final = 3600.0
 OVERLAP_SECONDS: Final = 60.0
-"""What buckets hold may become visible so much later than it says."""
+"""The overlap between measurements. A change in bucket usage can become visible this long after its timestamp."""
 CHANGED_SHARE: Final = 0.001
-"""Of a drive: what others write to it is not worth a row each time."""
+"""The fraction of a drive's capacity by which its usage must change before a new row is written.
+
+This filters out small writes by other programs.
+"""
 
 
 class TrafficWriter:
-    """One per worker. Writes nothing while nobody asks anything."""
+    """The writer of one worker's request statistics. It writes nothing while there are no requests."""
 
     def __init__(self, rows: StatisticsRows, node_id: str, clock: Clock = SYSTEM_CLOCK) -> None:
         self._rows = rows
@@ -48,7 +54,7 @@ class TrafficWriter:
         self._unwritten: dict[tuple[datetime, str], Tally] = {}
 
     async def run(self) -> None:
-        """Until cancelled; then it writes the last."""
+        """Write statistics and serve request traces until cancelled, then flush the remaining statistics."""
         async with asyncio.TaskGroup() as group:
             group.create_task(TraceDesk(TraceRows(self._rows.pool), self._node_id, self.traffic).run())
             group.create_task(self._write_all())
@@ -64,7 +70,10 @@ class TrafficWriter:
             await self.write()
 
     async def write(self) -> None:
-        """While the database does not answer, requests wait with the time at which they were counted."""
+        """Flush the request counters to the database.
+
+        If it is unavailable, buffer them with their original timestamps.
+        """
         self._counted.clear()
         now = self._clock.now()
         for subject, sums in self.traffic.take(self._node_id).items():
@@ -82,7 +91,7 @@ class TrafficWriter:
 
 
 class StatisticsJob:
-    """Measures what is stored and how full drives are, and thins old rows."""
+    """A periodic job that measures stored data and drive usage, and downsamples old statistics."""
 
     def __init__(self, rows: StatisticsRows, region: str, clock: Clock = SYSTEM_CLOCK) -> None:
         self._rows = rows
@@ -90,7 +99,7 @@ class StatisticsJob:
         self._clock = clock
         self._measured_at = datetime(2000, 1, 1, tzinfo=UTC)
         self._spaces: dict[str, Space] = {}
-        """As they were last written by this process."""
+        """The drive measurements that this process last wrote."""
 
     def periodic_job(self, keeper: LeaseKeeper) -> PeriodicJob:
         return keeper.periodic(

@@ -1,7 +1,7 @@
-"""The steward: the node's background work, one process beside the workers.
+"""The steward, the process that runs a node's background jobs alongside the workers.
 
-`serve` is its object graph. What it does is listed in `dataplane/jobs/steward_jobs.py`; the outbox of the control
-plane, which the engine knows nothing of, is added here.
+`serve` assembles its components. The jobs are listed in `dataplane/jobs/steward_jobs.py`. The control plane's outbox
+job is added here because the engine does not depend on the control plane.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ from dataplane.transport.local import LocalTransport
 logger = logging.getLogger(__name__)
 
 POOL_SIZE = 4
-"""Connections to the regional database: background work must not crowd out requests."""
+"""The number of connections to the regional database. It is small so that background work cannot starve requests."""
 OUTBOX_EVERY_SECONDS = 5.0
 
 
@@ -144,7 +144,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
 def _of_events(
     options: Options, engine: Engine, delegates: Delegates, keeper: LeaseKeeper, stack: AsyncExitStack
 ) -> tuple[list[PeriodicJob], list[TaskKind]]:
-    """What follows from changes of objects."""
+    """Return the jobs and task kinds that react to object changes, such as notifications, replication and indexing."""
     pool = engine.metadata.pool
     notifications, notify_webhook = stack.enter_context(delivery(options, pool, keeper))
     remote = RemoteCopies()
@@ -159,7 +159,7 @@ def _of_events(
 
 
 def _for_operators(options: Options, node: RunningNode, pool: MetadataPool, keeper: LeaseKeeper) -> list[PeriodicJob]:
-    """What they see of the region, what they changed and what they scheduled."""
+    """Return the administrative jobs: the outbox, scheduled backups, reports, statistics and log delivery."""
     layout = find_layout(options.storage_paths)
     return [
         PeriodicJob("outbox", work_off_outbox, OUTBOX_EVERY_SECONDS, REST_SECONDS),
@@ -178,7 +178,10 @@ async def _work(
     look: Callable[[], Awaitable[str]],
     stop: asyncio.Event,
 ) -> None:
-    """Until `stop` is set. `look` tells the databases' snapshot: what only reads them rests while it stays the same."""
+    """Run queued tasks and periodic jobs until `stop` is set.
+
+    `look` returns the current database snapshot. Jobs that only read the databases idle while it is unchanged.
+    """
     changes = Changes()
     async with asyncio.TaskGroup() as group:
         group.create_task(changes.watch(look, stop))
@@ -195,7 +198,7 @@ async def _membership(
     gossip_fd: int | None,
     stop: asyncio.Event,
 ) -> AsyncIterator[Sequence[PeriodicJob]]:
-    """Keeps `membership` up to date; yields the jobs that go with it. A node without a cluster's port stays alone."""
+    """Keep `membership` up to date and yield the related jobs. Without a gossip socket the node runs standalone."""
     if gossip_fd is None:
         yield ()
         return
@@ -223,7 +226,7 @@ async def _leases(options: Options) -> AsyncIterator[LeaseRows]:
 
 
 async def work_off_outbox() -> None:
-    """Finishes what requests that crashed between the two databases left behind."""
+    """Complete the changes of requests that crashed after updating only one of the two databases."""
     drained = await asyncio.to_thread(_drain_outbox)
     if drained.done or drained.failed:
         logger.info("Outbox processed", extra={"done": drained.done, "failed": drained.failed})
@@ -238,7 +241,10 @@ def _drain_outbox() -> outbox.Drained:
 
 
 def _obey_signals(reloaded: list[Callable[[Options], None]]) -> asyncio.Event:
-    """SIGTERM sets the event, SIGHUP takes over the reloadable options and tells them to `reloaded`."""
+    """Install the signal handlers and return an event that SIGTERM sets.
+
+    SIGHUP reloads the options and passes them to each callback in `reloaded`.
+    """
     stop = asyncio.Event()
 
     def reload() -> None:

@@ -1,8 +1,8 @@
-"""The supervisor: makes everything ready that its children share, then keeps them running until told to stop.
+"""The supervisor, which prepares a node's shared resources and keeps its child processes running.
 
-The main thread has no event loop: it waits for signals, exits of children and their words on pipes. Children die with
-it (kernel's parent-death signal), so that a killed supervisor leaves nothing behind. When the primary store fails, the
-supervisor ends its children and starts over on the other stores; clients wait at the listening sockets meanwhile.
+The main thread has no event loop. It waits for signals, child exits and readiness messages on pipes. The kernel's
+parent-death signal terminates the children if the supervisor is killed. When the primary store fails, the supervisor
+stops its children and starts over on the other stores, while clients queue on the listening sockets.
 """
 
 from __future__ import annotations
@@ -64,28 +64,34 @@ logger = logging.getLogger(__name__)
 
 _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 _BEYOND_DRAIN_SECONDS = 5.0
-"""Given to children after their drain, to close what is theirs."""
+"""The additional time that children get after draining to release their resources."""
 _CONNECTIONS_BESIDE_WORKERS = 40
 _CONNECTIONS_OF_A_WORKER = 24
-"""Beside its regional pool: the ORM's threads, health checks, the listener for invalidations."""
+"""The number of database connections that a worker needs in addition to its regional pool.
+
+They serve the ORM threads, health checks and the invalidation listener.
+"""
 
 
 _SOCKET_DIR_LIMIT_BYTES = 84
-"""Leaves room for the names of sockets within the 107 bytes of a path."""
+"""The maximum length of the socket directory's path. It leaves room for socket names within the 107-byte limit."""
 
 
 _WNOTHREAD = 0x20000000
-"""Linux's flag to wait for no children of other threads: those of the mirrors need their exit statuses."""
+"""The Linux wait flag that excludes children of other threads.
+
+The mirror threads need the exit statuses of their own children.
+"""
 _NOTICE_FAILURE_SECONDS = 8.0
-"""How long the watch over the stores may take to notice that the primary one is gone."""
+"""The time allowed for the store monitor to detect that the primary store has failed."""
 _ABANDON_SECONDS = 2.0
-"""Given to children to end by themselves after a storage failure, and again after they were killed."""
+"""The time that children get to exit after a storage failure, and again after being killed."""
 
 _ENTRY = (sys.executable, "-P", "-m", "anvil_site.node.processes.entry")  # -P: nothing of the working directory
 
 
 class StartFailed(Exception):
-    """The node cannot come up. `str()` is for the operator."""
+    """The node cannot start. The message is intended for the operator."""
 
 
 class _StopRequested(BaseException):
@@ -93,10 +99,10 @@ class _StopRequested(BaseException):
 
 
 class Supervisor:
-    """`run()` blocks until the node has stopped; its result is the process's exit status."""
+    """The parent process of a node. `run()` blocks until the node has stopped and returns the exit status."""
 
     def __init__(self, options: Options, *, accept_loss: bool = False) -> None:
-        """`accept_loss` applies to the first opening of the stores only."""
+        """Create the supervisor. `accept_loss` applies only to the first time the stores are opened."""
         self._options = options
         self._environ = dict(os.environ)
         self._accept_loss = accept_loss
@@ -187,7 +193,7 @@ class Supervisor:
     # -- start
 
     def _check_and_listen(self) -> None:
-        """Do what can fail without leaving a trace on the stores."""
+        """Run the system checks, lock the stores and bind the sockets. A failure here leaves the stores unchanged."""
         problems = run_checks(tags=[checks.TAG])
         if problems:
             lines = (f"{problem.msg} {problem.hint or ''}".rstrip() for problem in problems)
@@ -202,7 +208,7 @@ class Supervisor:
             self._listening.append(self._cluster.shards)
 
     def _prepare(self, failure: Failure | None, record: NodeRecord | None) -> RunningNode:
-        """Do everything that comes before the first child. The arguments are those of `NodeStorage.open`."""
+        """Open the storage and databases and register the node. The arguments are passed to `NodeStorage.open`."""
         storage = self._open_storage(failure, record)
         layout, identity, stores = storage.layout, storage.identity, storage.stores
         api, admin = self._listening[:2]
@@ -277,7 +283,7 @@ class Supervisor:
         return storage
 
     def _configure_logs(self) -> None:
-        """Lines reach the console only while there is a primary store to leave them in."""
+        """Configure logging. Log lines reach the web console only while there is a primary store to write them to."""
         options, folder = self._options, self._layout.logs if self._layout is not None else None
         logs.configure(
             options.log_level,
@@ -288,7 +294,7 @@ class Supervisor:
         )
 
     def _open_databases(self, storage: NodeStorage) -> None:
-        """Migrates the databases and connects this process's Django."""
+        """Connect Django to the databases and apply migrations."""
         if storage.database is not None:
             server = storage.database.server
             self._options = use_embedded(storage.layout, server.url(GLOBAL_DATABASE), server.url(REGIONAL_DATABASE))
@@ -303,7 +309,7 @@ class Supervisor:
             logger.info("Database migrations applied", extra={"databases": changed})
 
     def _make_socket_dir(self, layout: Layout) -> Path:
-        """`run/`, or a private directory with a shorter path: the kernel bounds the paths of unix sockets."""
+        """Create the directory for Unix sockets: `run/`, or a private temporary directory if that path is too long."""
         make_private_directory(layout.run)
         if len(os.fsencode(layout.run)) <= _SOCKET_DIR_LIMIT_BYTES:
             return layout.run
@@ -331,7 +337,7 @@ class Supervisor:
             self._start_child(child)
 
     def _start_steward(self) -> None:
-        """After the workers: clients are served first."""
+        """Start the steward. It starts after the workers so that clients are served as early as possible."""
         assert self._lock is not None
         command, inherited = [*_ENTRY, "steward"], list(self._lock.descriptors)
         if self._cluster is not None:
@@ -381,7 +387,11 @@ class Supervisor:
                     sys.stdout.flush()
 
     def _lost(self, child: Child, status: int) -> None:
-        """A node whose workers cannot start ends, so that its operator sees it; once one served, all are replaced."""
+        """Log a child's exit and clean up after it.
+
+        Raises `StartFailed` if no child has ever been ready, so that the operator notices. Otherwise the child will be
+        restarted.
+        """
         reason = f"signal {signal.Signals(-status).name}" if status < 0 else f"status {status}"
         logger.error(
             "Steward exited" if child.name == "steward" else "Worker exited",
@@ -397,7 +407,7 @@ class Supervisor:
             raise StartFailed(f"{child.name} exited with {reason} before it was ready; see its log lines above.")
 
     def _replace_postgres(self, database: MirroredServer | None) -> None:
-        """A database server that ended is started again; workers reconnect by themselves."""
+        """Restart the embedded PostgreSQL server if it has exited. Workers reconnect automatically."""
         if database is None or database.server.exit_code() is None or self._failure is not None:
             return
         logger.error("Embedded PostgreSQL exited", extra={"status": database.server.exit_code()})
@@ -413,7 +423,7 @@ class Supervisor:
             self._starting = False
 
     def _reap_strangers(self) -> None:
-        """As the first process of a container it inherits orphans, which nobody else would ever bury."""
+        """Reap the orphaned processes that the supervisor inherits when it runs as PID 1 in a container."""
         if os.getpid() != 1:
             return
         database = self._storage.database if self._storage is not None else None
@@ -424,7 +434,7 @@ class Supervisor:
             os.waitpid(ended.si_pid, 0)
 
     def _reload(self) -> None:
-        """Takes over the reloadable options of ENV_FILE and NAME_FILEs; a wrong value changes nothing."""
+        """Apply the reloadable options from ENV_FILE and NAME_FILE files. If a value is invalid, nothing changes."""
         try:
             self._options = load_options(os.environ)
         except BadOptions as error:
@@ -438,7 +448,7 @@ class Supervisor:
     # -- stop
 
     def _abandon(self) -> NodeRecord | None:
-        """End all that uses the failed storage, undo `_prepare`, and return the node's last record."""
+        """Stop everything that uses the failed storage, undo `_prepare`, and return the node's last record."""
         assert self._storage is not None
         record = self._storage.abandon()
         self._storage = self._layout = None
@@ -474,7 +484,7 @@ class Supervisor:
         return is_hurried
 
     def _stop(self) -> None:
-        """Drains the children, then ends what they used. Also after a start that failed halfway."""
+        """Drain the children and release the node's resources. This is also safe after a partial start."""
         for listening in self._listening:
             listening.socket.close()  # clients are refused once the workers have closed their copies
         self._end_children(self._options.drain_notice_seconds + self._options.drain_seconds + _BEYOND_DRAIN_SECONDS)
@@ -503,7 +513,7 @@ class Supervisor:
             raise _StopRequested
 
     def _wait(self, timeout_seconds: float) -> set[int]:
-        """Blocks until something happens; the signals that came in. Words of children are taken from their pipes."""
+        """Wait for an event or the timeout, read the children's readiness messages, and return the signals received."""
         signals: set[int] = set()
         for key, _ in self._selector.select(max(0.0, timeout_seconds)):
             if key.data is None:
@@ -523,6 +533,6 @@ def _remove_descriptions(root: Path) -> None:
 
 
 def _environment_of_children() -> dict[str, str]:
-    """This process's, and where it found this very code, so that children start from any working directory."""
+    """Return the environment with this code on PYTHONPATH, so that children start from any working directory."""
     paths = [str(settings.BASE_DIR), os.environ.get("PYTHONPATH", "")]
     return {**os.environ, "PYTHONPATH": os.pathsep.join(path for path in paths if path)}

@@ -1,4 +1,4 @@
-"""Shows requests live to whoever watches, on any node: workers write them down while somebody does."""
+"""Live request tracing across nodes. Workers record requests in the database while a trace is being watched."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ logger = logging.getLogger(__name__)
 
 WRITE_EVERY_SECONDS: Final = 0.5
 LOOK_EVERY_SECONDS: Final = 3.0
-"""While somebody watches: who does, and for what."""
+"""The interval at which the watchers and their filters are reloaded during a trace."""
 
 
 class TraceDesk:
-    """One per worker. It asks the database nothing until a notice says that somebody watches."""
+    """The request tracer of one worker. It does not query the database until it is notified of a watcher."""
 
     def __init__(self, rows: TraceRows, node: str, traffic: Traffic) -> None:
         self._rows = rows
@@ -31,7 +31,7 @@ class TraceDesk:
         self._wanted = asyncio.Event()
 
     async def run(self) -> None:
-        """Until cancelled."""
+        """Wait for watchers and trace requests for them, until cancelled."""
         followers[Changed.TRACE] = self._wanted.set
         while True:
             await self._wanted.wait()
@@ -43,7 +43,7 @@ class TraceDesk:
                 self._traffic.watcher = None
 
     async def _serve(self) -> None:
-        """Until nobody watches any more."""
+        """Record matching requests until no watchers remain."""
         loop = asyncio.get_running_loop()
         self._wanted.clear()
         while watchers := await self._rows.watchers():

@@ -1,4 +1,4 @@
-"""What the region's buckets hold, by the names the control plane knows: joined here, since neither side knows both."""
+"""Reports bucket usage by joining the engine's counters with the control plane's tenant and bucket names."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ BUCKETS_AT_ONCE = 1000
 
 
 class UsageReport:
-    """Writes the table that `/metrics` shows to `directory`."""
+    """A periodic job that writes the usage table for `/metrics` to `directory`."""
 
     def __init__(
         self, usage: UsageRows, region: str, directory: Path, *, buckets_at_once: int = BUCKETS_AT_ONCE

@@ -1,4 +1,4 @@
-"""Watches of a worker: they read the regional database's journal."""
+"""Sets up a worker's change watches, which read the journal in the regional database."""
 
 from __future__ import annotations
 

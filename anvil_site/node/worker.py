@@ -1,6 +1,6 @@
-"""A worker: serves S3, gRPC, health and the console on the sockets it inherited.
+"""The worker process, which serves S3, gRPC, health checks and the console on inherited sockets.
 
-`serve` is the object graph of the process, top to bottom. Nothing durable is known to a worker only.
+`serve` assembles its components in dependency order. No durable state exists only in a worker.
 """
 
 from __future__ import annotations
@@ -249,7 +249,7 @@ def _limits(options: Options) -> Limits:
 
 
 async def _run(servers: HttpServers, readiness: Readiness, grpc: GrpcServer, watches: Watches, ready_fd: int) -> None:
-    """Serves until SIGTERM, then drains: both kinds of health say so, requests in flight finish."""
+    """Serve until SIGTERM, then drain. HTTP and gRPC health checks report the drain while requests in flight finish."""
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
     loop.add_signal_handler(signal.SIGTERM, stop.set)
@@ -268,7 +268,7 @@ async def _run(servers: HttpServers, readiness: Readiness, grpc: GrpcServer, wat
 
 
 def _reload(servers: HttpServers) -> None:
-    """Takes over the reloadable options."""
+    """Reload the configuration and apply the options that can change at run time."""
     try:
         fresh = load_options(os.environ)
     except BadOptions:
@@ -279,7 +279,7 @@ def _reload(servers: HttpServers) -> None:
 
 @asynccontextmanager
 async def _beside(work: Coroutine[Any, Any, None], name: str) -> AsyncIterator[None]:
-    """`work` goes on for as long as the requests do."""
+    """Run `work` as a background task and cancel it when the context exits."""
     task = asyncio.create_task(work, name=name)
     try:
         yield
@@ -290,7 +290,7 @@ async def _beside(work: Coroutine[Any, Any, None], name: str) -> AsyncIterator[N
 
 
 async def _keep_reads(engine: Engine, options: Options) -> None:
-    """Until cancelled."""
+    """Periodically protect the data of reads in progress from deletion, until cancelled."""
     every_seconds = max(0.1, options.delete_grace_seconds / LOOKS_IN_A_GRACE)
     job = PeriodicJob("keep-what-is-read", engine.objects.keep_what_is_read, every_seconds)
     await run_periodically(job, asyncio.Event())
@@ -298,7 +298,7 @@ async def _keep_reads(engine: Engine, options: Options) -> None:
 
 @asynccontextmanager
 async def _open_directory(options: Options) -> AsyncIterator[tuple[DjangoDirectory, InvalidationListener]]:
-    """The directory and who tells it what to forget."""
+    """Yield the directory and the listener that invalidates its cache."""
     deployment = installed()
     directory = DjangoDirectory(
         key_ring=deployment.key_ring,
@@ -317,7 +317,7 @@ async def _open_directory(options: Options) -> AsyncIterator[tuple[DjangoDirecto
 
 @asynccontextmanager
 async def _open_accounts(options: Options, directory: DjangoDirectory) -> AsyncIterator[DjangoAccounts]:
-    """IAM and STS."""
+    """Yield the service that implements the IAM and STS APIs."""
     deployment = Deployment(installed().key_ring, options.accountless_tenant)
     accounts = DjangoAccounts(deployment, IssuerKeys(options.oidc_plain_http_issuers), directory.forget)
     try:
@@ -339,7 +339,10 @@ async def _open_grpc(
     watches: Watches,
     leases: UserLeases,
 ) -> AsyncIterator[GrpcServer]:
-    """The native API; health says NOT_SERVING and calls end before the engine below them closes."""
+    """Run the gRPC server of the native API.
+
+    On exit it reports NOT_SERVING and ends its calls before the engine closes.
+    """
     assert options.jwt_secret is not None  # given with the database URLs, or generated
     logs.also_read(native_request_id)
     services = native_services(

@@ -34,7 +34,7 @@ logger = logging.getLogger(__name__)
 
 
 class RecoveryFailed(Exception):
-    """Nothing was changed. `str()` is one or more sentences that say what is known."""
+    """A recovery failed without changing anything. The message describes the findings in complete sentences."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +73,10 @@ class Recovery:
         raise RecoveryFailed(" ".join(findings))
 
     def _require_quorum(self, *, can_go_on: bool) -> None:
-        """`can_go_on` says whether accepting a loss would lead anywhere."""
+        """Raise `RecoveryFailed` if there is no quorum of stores and the operator has not accepted data loss.
+
+        If `can_go_on` is true, accepting the loss would allow a recovery, and the message suggests it.
+        """
         if not self.survey.has_quorum and not self.accept_loss:
             advice = f" To use the newest state that is left, start the node once with {ACCEPT_FLAG}."
             raise RecoveryFailed(
@@ -134,7 +137,7 @@ class Recovery:
         return self.placement.choose(len(devices), devices, ranked, used)
 
     def _restore(self, point: RestorePoint, settings: Mapping[str, str], findings: list[str]) -> Path | None:
-        """Restore the point on the first store that takes it, and return that store."""
+        """Restore the database to `point` and return the first store on which that succeeds, or None."""
         targets = self._targets(point.size_bytes, point.mirror.store)
         if not targets:
             findings.append(f"No store has the {point.size_bytes >> 20} MiB free that the database needs.")
@@ -179,7 +182,7 @@ class Recovery:
 
 
 def read_copies(survey: Survey) -> Files | None:
-    """Return the node's files as the shares on its stores have them, or None if these are too few."""
+    """Reconstruct the node's identity and secret files from the shares on its stores. Return None if too few remain."""
     if survey.node_id is None:
         return None
     found = on_drives(survey.records, read_shares).values()

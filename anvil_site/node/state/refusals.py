@@ -60,7 +60,7 @@ def refuse_possibly_outdated(survey: Survey) -> None:
 
 
 def missing_stores(survey: Survey) -> str:
-    """Say that the quorum is missing, and name the stores that would make it up."""
+    """Return a message that reports the lack of a quorum and lists the missing stores."""
     assert survey.record is not None
     witnesses = {survey.found[path].store_id for path in survey.witnesses}
     absent = [survey.absence(store_id) for store_id in survey.record.stores if store_id not in witnesses]
@@ -71,9 +71,9 @@ def missing_stores(survey: Survey) -> str:
 
 
 def refuse_empty_start(survey: Survey, layout: Layout) -> None:
-    """Raise `StorageError` if a new embedded database would be made beside stores that are in use.
+    """Raise `StorageError` if a new embedded database would be created although the stores are already in use.
 
-    This applies to a node without a record. With one, a missing database leads to a recovery.
+    This applies to a node without a record. If there is a record, a missing database leads to a recovery.
     """
     used = [path for path, facts in survey.found.items() if facts.was_used]
     primary = survey.found.get(layout.root)
@@ -94,7 +94,7 @@ def refuse_missing_key(layout: Layout) -> None:
 
 
 def database_lost(reason: str) -> str:
-    """Return the refusal for a database that is missing and cannot be rebuilt from a mirror."""
+    """Return the error message for a database that is missing and cannot be rebuilt from a mirror."""
     return (
         f"The stores hold data, so this is not a first start, and nothing was changed. {reason} Keep the stores as "
         "they are, and mount any drive that is absent. If the database is lost, run `anvil recover` or restore a "

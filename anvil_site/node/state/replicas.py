@@ -35,7 +35,7 @@ class RivalStore(OSError):
 
 @dataclass(frozen=True, slots=True)
 class _Replica:
-    """A store after a synchronization."""
+    """The state of a store after a synchronization."""
 
     room: StoreRoom
     share_names: frozenset[str] = frozenset()
@@ -43,10 +43,13 @@ class _Replica:
 
 
 class Replicas:
-    """The only writer of the record while the node runs. It is safe to use from any thread."""
+    """The copies of the node record and the secret shares on the node's stores.
+
+    This is the only writer of the record while the node runs. It is thread-safe.
+    """
 
     def __init__(self, record: NodeRecord, paths: Sequence[Path], *, is_command: bool = False) -> None:
-        """Only stores among `paths` are touched. A command writes nothing but the record."""
+        """Manage the copies on the stores in `paths`. If `is_command` is true, only the record is written."""
         self._paths = paths
         self.record = record
         self.faults: Mapping[Path, OSError] = {}
@@ -56,7 +59,7 @@ class Replicas:
         self._slow_since: Mapping[Path, float] = {}
         self._split: Split | None = None
         self._found_empty = set(paths)
-        """The stores that lacked the record's directory at the last look."""
+        """The stores that lacked the record's directory at the last check."""
         self._lock = threading.Lock()
         self._is_closed = False
 
@@ -173,7 +176,11 @@ class Replicas:
         return _Replica(room, names, sorted(layout.set_aside.iterdir()) if layout.set_aside.is_dir() else ())
 
     def _make_directory(self, path: Path) -> None:
-        """Create the record's directory, but not at the first sight of its loss: the store may be being deleted."""
+        """Create the record's directory if it is missing.
+
+        Raises OSError instead when its loss is first detected, because the store may be in the process of being
+        deleted.
+        """
         if not (path / RECOVERY_DIRECTORY).is_dir():
             if path not in self._found_empty:
                 self._found_empty.add(path)

@@ -24,7 +24,7 @@ from anvil_site.node.start.durable_files import write_private
 from anvil_site.node.state.record import RECOVERY_DIRECTORY
 
 Files = Mapping[str, bytes]
-"""Contents by path, relative to the primary store."""
+"""File contents, keyed by path relative to the primary store."""
 
 _FORMAT = 1
 _NAME = re.compile(r"secrets-(\d{10})-[0-9a-f]{8}\.json")
@@ -35,14 +35,14 @@ _NONCE = bytes(12)  # each key encrypts one message
 
 @dataclass(frozen=True, slots=True)
 class Split:
-    """One encryption of the files, as the file that each store gets."""
+    """One set of shares: their common file name and the content to write to each store."""
 
     name: str
     contents: Mapping[Path, bytes]
 
 
 def split_files(files: Files, node_id: str, stores: Sequence[Path], earlier_names: Iterable[str]) -> Split:
-    """Encrypt the files for the stores, under a name that sorts behind `earlier_names`."""
+    """Encrypt the files and create one share per store, under a name that sorts after `earlier_names`."""
     number = max((int(match[1]) for name in earlier_names if (match := _NAME.fullmatch(name))), default=0) + 1
     key, threshold = secrets.token_bytes(_KEY_BYTES), 2 if len(stores) > 2 else 1
     plain = json.dumps({name: _encode(content) for name, content in files.items()}).encode()
@@ -64,9 +64,9 @@ def read_shares(store: Path) -> dict[str, bytes]:
 
 
 def write_share(store: Path, split: Split, present: Mapping[str, bytes], *, is_everywhere: bool) -> None:
-    """Give the store its share, and delete older ones. `present` is what `read_shares` found. Raises OSError.
+    """Write the store's share and delete older ones. `present` is the result of `read_shares`. Raises OSError.
 
-    Until all stores have the new share, the oldest one stays: it fits that of a store which is absent now.
+    The oldest share is retained until all stores have the new one, because it matches the share on an absent store.
     """
     directory = store / RECOVERY_DIRECTORY
     if present.get(split.name) != split.contents[store]:
@@ -76,7 +76,7 @@ def write_share(store: Path, split: Split, present: Mapping[str, bytes], *, is_e
 
 
 def combine_shares(stores: Iterable[Mapping[str, bytes]], node_id: str) -> Files | None:
-    """Return the newest files that the stores' shares decrypt, or None. Damaged shares are passed over."""
+    """Return the newest files that the stores' shares can decrypt, or None. Damaged shares are skipped."""
     by_name: dict[str, list[bytes]] = {}
     for shares in stores:
         for name, content in shares.items():

@@ -17,24 +17,24 @@ from dataplane.shards.identity import IDENTITY_FILE, NotAStore, read_identity
 
 @dataclass(frozen=True, slots=True)
 class PathFacts:
-    """What a storage path holds."""
+    """The result of inspecting one storage path."""
 
     store_id: str | None
-    """None unless it has a readable `store.json`."""
+    """The store's ID, or None if the path has no readable `store.json`."""
     record: NodeRecord | None
     is_outdated: bool
-    """The store could not take a newer record than the one that it has."""
+    """Whether an attempt to write a newer record to the store has failed."""
     has_identity: bool
     has_database: bool
     was_used: bool
-    """A node has been started on it."""
+    """Whether a node has ever been started on this path."""
     device: int
     free_bytes: int
     is_read_only: bool
 
 
 def look_at(path: Path) -> PathFacts:
-    """Raises OSError, or `StorageError` for a format of a later version."""
+    """Inspect a storage path. Raises OSError, or `StorageError` if it uses the format of a later version."""
     layout, space = Layout(path), os.statvfs(path)
     try:
         store_id: str | None = read_identity(path).id
@@ -62,7 +62,7 @@ class Survey:
     faults: Mapping[Path, OSError]
     """The paths that cannot be read, or were probed and cannot be written."""
     owners: Mapping[Path, str]
-    """The id of the node that each path belongs to, where that is known."""
+    """The ID of the node that each path belongs to, if known."""
     node_id: str | None
     record: NodeRecord | None
     """The newest record of the node. There is none before its first start with a version that writes records."""
@@ -108,7 +108,7 @@ class Survey:
 
     @property
     def current_mirrors(self) -> list[MirrorDirectory]:
-        """The mirrors that the record lists, as far as their stores are present."""
+        """The mirrors that are listed in the record and whose stores are present."""
         listed = self.record.mirrors.items() if self.record is not None else ()
         return [MirrorDirectory(path, mirror_id) for mirror_id, store in listed if (path := self.path_of(store))]
 
@@ -158,9 +158,9 @@ class Survey:
 def take_survey(
     paths: Sequence[Path], timeout_seconds: float, *, probe: bool = False, remembered: NodeRecord | None = None
 ) -> Survey:
-    """Look at the paths; with `probe`, also test that the stores take writes. Raises `StorageError`.
+    """Inspect the storage paths. With `probe`, also test that the stores are writable. Raises `StorageError`.
 
-    `remembered` is the last record of a process that has been running: it may be newer than any on the stores left.
+    `remembered` is the last record known to a running process. It may be newer than any on the remaining stores.
     """
     outcomes = on_drives(paths, look_at, timeout_seconds)
     found = {path: facts for path, facts in outcomes.items() if isinstance(facts, PathFacts)}

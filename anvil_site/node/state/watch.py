@@ -26,17 +26,26 @@ logger = logging.getLogger(__name__)
 
 _ROUND_SECONDS = 2.0
 _FAILED_ROUNDS = 2
-"""A fault must be seen twice, because one error can be the process's own, such as a lack of descriptors."""
+"""The number of consecutive failed checks after which the primary store counts as failed.
+
+A single error may originate in the process itself, for example if it runs out of file descriptors.
+"""
 _HUNG_ROUNDS = 5
-"""Counted in rounds, not seconds, so that a suspended machine is not taken for a hung drive."""
+"""The number of consecutive timeouts after which the primary store counts as hung.
+
+Counting rounds instead of seconds avoids mistaking a suspended machine for a hung drive.
+"""
 _PROBE_EVERY_ROUNDS = 3
 
 
 class StateWatch:
-    """`on_failure` is called from the thread with a sentence that says why the node must open its stores again."""
+    """A background monitor that synchronizes the node's state and detects failures of the primary store.
+
+    `on_failure` is called from its thread with a sentence that explains why the node must reopen its stores.
+    """
 
     def __init__(self, replicas: Replicas, *, has_database: bool, on_failure: Callable[[str], None]) -> None:
-        """Shares the node's files with the other stores. Raises OSError."""
+        """Read the node's identity and secret files and distribute their shares to the stores. Raises OSError."""
         self._replicas = replicas
         self._layout = Layout(replicas.primary)
         self._has_database = has_database
@@ -57,7 +66,7 @@ class StateWatch:
         self._stopping.set()
 
     def share_changed_files(self) -> None:
-        """Raises OSError where the primary store fails."""
+        """Distribute new shares if the node's files have changed. Raises OSError if the primary store fails."""
         with self._files_lock:
             files = on_drive(self._layout.root, lambda _: refresh_files(self._layout, self._files))
             if files != self._files:
