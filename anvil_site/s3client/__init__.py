@@ -1,6 +1,6 @@
-"""`anvil cp`, `ls`, `sync` and the other commands of people who use a store: Anvil or any other that speaks S3.
+"""The command-line S3 client (`anvil cp`, `ls`, `sync` and others), for Anvil or any other S3-compatible store.
 
-Imports nothing of the server, so that a command costs a fraction of a second.
+It imports no server code, so that a command starts in a fraction of a second.
 """
 
 from __future__ import annotations

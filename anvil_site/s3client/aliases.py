@@ -1,4 +1,4 @@
-"""`anvil alias`."""
+"""The `anvil alias` command, which manages named endpoints and their credentials."""
 
 from __future__ import annotations
 
@@ -37,8 +37,10 @@ def change_aliases(environment: Mapping[str, str], arguments: Namespace) -> None
 
 
 def _credential(environment: Mapping[str, str], arguments: Namespace) -> Credential:
-    """Each from the command line, the environment or who sits there. A key of the command line takes no secret of the
-    environment, which is another key's."""
+    """Return credentials from the command line, the environment or an interactive prompt.
+
+    An access key from the command line is never combined with the environment's secret, which belongs to another key.
+    """
     access_key, secret_key = arguments.access_key or "", arguments.secret_key or ""
     if not access_key and environment.get("AWS_ACCESS_KEY_ID"):
         access_key, secret_key = environment["AWS_ACCESS_KEY_ID"], environment.get("AWS_SECRET_ACCESS_KEY", "")

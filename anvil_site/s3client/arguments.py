@@ -1,4 +1,4 @@
-"""The command line of every command for users. Loads neither HTTP nor XML: wrong arguments are answered at once."""
+"""Parses the arguments of the S3 client commands. It imports no HTTP or XML code, so usage errors appear quickly."""
 
 from __future__ import annotations
 
@@ -164,7 +164,7 @@ def _add_alias(alias: argparse.ArgumentParser) -> None:
 
 
 class _AddRule(argparse.Action):
-    """Both options into one list: their order counts."""
+    """An argparse action that collects `--include` and `--exclude` in one list, because their order matters."""
 
     def __call__(
         self,

@@ -1,4 +1,4 @@
-"""Commands that change something: `cp`, `mv`, `sync`, `rm`, `mb`, `rb`."""
+"""The commands that modify data: `cp`, `mv`, `sync`, `rm`, `mb` and `rb`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""CRCs of contents, which S3 keeps for whole objects and which can be put together from those of parts."""
+"""Computes S3 checksums and ETags, including full-object CRCs combined from the CRCs of parts."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 
 _LARGE_BYTES: Final = 64 << 20
-"""From here on a faster CRC than zlib's is worth the time that it takes to load."""
+"""The size from which a faster CRC implementation than zlib's is worth its import time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,7 +19,10 @@ class Algorithm:
     width: int
     step: Callable[[bytes, int], int]
     join: Callable[[int, int, int], int] | None = None
-    """The CRC of two contents in a row, from both and the length of the second; zlib has no such function."""
+    """A function that combines the CRCs of two adjacent ranges, given the length of the second.
+
+    It is None for zlib, which has no such function.
+    """
 
     def text(self, value: int) -> str:
         return base64.b64encode(value.to_bytes(self.width, "big")).decode()
@@ -30,7 +33,7 @@ class Algorithm:
         return value
 
     def joined(self, parts: Iterable[tuple[int, int]]) -> int:
-        """Of (CRC, length) in order."""
+        """Return the CRC of the whole content, given the (CRC, length) of each part in order."""
         assert self.join is not None
         whole = 0
         for value, length in parts:
@@ -42,7 +45,7 @@ CRC32: Final = Algorithm("x-amz-checksum-crc32", 4, zlib.crc32)
 
 
 def for_uploads(size: int) -> Algorithm:
-    """CRC-32, which most stores know."""
+    """Return the CRC-32 implementation for an upload of this size. Most stores support CRC-32."""
     return known()[0] if size >= _LARGE_BYTES else CRC32
 
 
@@ -68,7 +71,7 @@ def multipart_etag(part_etags: Iterable[str]) -> str:
 
 
 def is_named(headers: Iterable[str]) -> bool:
-    """Whether headers tell of any checksum: else `known` need not be loaded."""
+    """Return whether any header is a checksum header. If none is, the slow import in `known` can be avoided."""
     return any(name.lower().startswith("x-amz-checksum-") for name in headers)
 
 

@@ -1,4 +1,4 @@
-"""Two trees side by side, for `sync` and `diff`. Pure.
+"""Compares two listings of files or objects for `sync` and `diff`.
 
 Both must be sorted by the code points of their names, as a `Spool` is.
 """
@@ -12,11 +12,11 @@ from dataclasses import dataclass
 @dataclass(frozen=True, slots=True)
 class Entry:
     name: str
-    """Below the folder or prefix."""
+    """The name relative to the folder or prefix."""
     size: int
     modified: float
     etag: str = ""
-    """For a file, a text that changes when the file does."""
+    """The object's ETag or, for a file, a string that changes when the file does."""
     may_be_link: bool = False
     """True for a symbolic link, and for an empty object, which is how Anvil lists a link."""
 
@@ -27,7 +27,7 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Pair:
-    """What has one name; None where only the other side has it."""
+    """The source and target entries with the same name. A side that lacks the name is None."""
 
     source: Entry | None
     target: Entry | None
@@ -55,7 +55,10 @@ def pairs(sources: Iterable[Entry], targets: Iterable[Entry]) -> Iterator[Pair]:
 
 
 def is_newer(source: Entry, target: Entry) -> bool:
-    """Or of another size. In whole seconds: stores and file systems cut the rest off in different ways."""
+    """Return whether the source is newer than the target or differs in size.
+
+    Times are compared in whole seconds, because stores and file systems truncate them differently.
+    """
     return source.size != target.size or int(source.modified) > int(target.modified)
 
 

@@ -1,4 +1,4 @@
-"""What makes shells complete `anvil`: commands, options, files, and the buckets and keys of stores."""
+"""Shell completion for `anvil`: commands, options, files, buckets and keys."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from anvil_site.s3client import COMMANDS
 from anvil_site.s3client.arguments import parser
 
 Words = Mapping[str, Sequence[str]]
-"""What may follow the words of a line: `admin` is followed by `buckets`, `admin buckets` by `show`."""
+"""The possible next words for each partial command. For example, `admin buckets` can be followed by `show`."""
 
 _BASH = """\
 _anvil() {{
@@ -52,7 +52,7 @@ compdef _anvil anvil
 
 
 def script(shell: str, others: Words) -> str:
-    """`others`: of the commands that are not for users."""
+    """Return the completion script for a shell. `others` describes the commands outside the S3 client."""
     own = {
         "": [*COMMANDS, *others.get("", ())],
         "alias": ["set", "list", "remove"],
@@ -69,7 +69,7 @@ def script(shell: str, others: Words) -> str:
 
 
 def places(word: str, environment: Mapping[str, str]) -> Iterator[str]:
-    """Buckets, folders and objects that begin so."""
+    """Yield the buckets, folders and objects that start with `word`."""
     from anvil_site.s3client.output import Output  # noqa: PLC0415 - the scripts need none of it
     from anvil_site.s3client.session import Session  # noqa: PLC0415
     from anvil_site.s3client.store import Folder  # noqa: PLC0415

@@ -1,4 +1,4 @@
-"""Whether two things of one name have the same content, by checksums that stores keep."""
+"""Compares the contents of files and objects by the checksums that stores record."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from anvil_site.s3client.transfers.download import is_md5, of_whole
 from anvil_site.s3client.transfers.fingerprints import blocks
 
 Side = tuple[Location, Entry]
-"""The folder, and what is below it."""
+"""One side of a comparison: a folder and an entry below it."""
 
 
 def followed(session: Session, side: Side) -> Entry | None:
@@ -41,7 +41,7 @@ def link_target(session: Session, side: Side) -> str:
 
 
 def same_content(session: Session, source: Side, target: Side) -> bool:
-    """Contents that no checksum can compare count as different."""
+    """Return whether both sides have the same content. Without a comparable checksum they count as different."""
     if source[1].size != target[1].size:
         return False
     file = next((side for side in (source, target) if isinstance(side[0], Local)), None)

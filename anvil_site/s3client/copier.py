@@ -43,7 +43,7 @@ class Copier:
     has_failed: bool = False
 
     def check(self, source: Location, target: Location) -> None:
-        """Raise `UsageMistaken` if the command cannot do what it was asked to do between these two."""
+        """Raise `UsageMistaken` if the command does not support this combination of source and target."""
         if isinstance(target, Remote) and not target.place.bucket:
             raise UsageMistaken(f"{shown(str(target))} names no bucket")
         if isinstance(source, Remote) and not source.place.bucket:
@@ -197,7 +197,10 @@ class Copier:
             raise CommandFailed(f"it was kept because {shown(str(target))} is not the copy that was just written")
 
     def _remove_source(self, source: Remote, copied: Reply) -> None:
-        """Look again before deleting, because MinIO and Garage ignore the condition of a delete."""
+        """Delete the source of a move if it is unchanged.
+
+        It is checked again first, because MinIO and Garage ignore conditions on deletes.
+        """
         store = self.session.store(source)
         found, description = self._describe(source)
         if version_of(description) != version_of(copied):

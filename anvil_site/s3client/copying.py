@@ -1,4 +1,4 @@
-"""`cp` and `mv`: decides which source goes to which target, and refuses two sources for one target."""
+"""Maps sources to targets for `cp` and `mv`, and rejects sources that would have the same target."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class _Source:
 def copy_all(
     copier: Copier, locations: Sequence[Location], target: Location, chosen: Chosen, *, recursive: bool
 ) -> None:
-    """Copy or move. If an argument is wrong, `CommandFailed` is raised before anything is done."""
+    """Copy or move all sources to the target. An invalid argument raises `CommandFailed` before any transfer."""
     session = copier.session
     for location in locations:
         copier.check(location, target)

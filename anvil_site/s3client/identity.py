@@ -1,4 +1,4 @@
-"""Whether two remote names can be the same object, also when two aliases reach one store by different URLs."""
+"""Detects whether two remote names may refer to the same object, even through aliases with different URLs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Commands that change nothing: `ls`, `cat`, `du`, `find`, `diff`, `share`."""
+"""The read-only commands: `ls`, `cat`, `du`, `find`, `diff` and `share`."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def ls(session: Session, arguments: Namespace, chosen: Chosen) -> None:
 
 
 def _listed(session: Session, asked: Remote, *, recursive: bool) -> Iterator[StoredObject | Folder]:
-    """The object of this name, and what is in the folder of this name."""
+    """Yield the object with this name, if any, followed by the contents of the folder with this name."""
     store, delimiter = session.store(asked), "" if recursive else "/"
     if asked.place.key and not asked.place.key.endswith("/") and (found := store.find(asked.place)) is not None:
         yield found
@@ -86,7 +86,7 @@ def find(session: Session, arguments: Namespace, chosen: Chosen) -> None:
 
 
 def diff(session: Session, arguments: Namespace, chosen: Chosen) -> int:
-    """Exit code 1 where there is a difference, as of diff."""
+    """Print the differences between two folders. Like diff(1), return exit status 1 if there are any."""
     from anvil_site.s3client.spool import Spool  # noqa: PLC0415 - the other commands need no database
 
     first, second = (session.location(text) for text in (arguments.source, arguments.target))
@@ -116,7 +116,7 @@ def _difference(session: Session, first: Side, second: Side, by_content: bool) -
 
 
 def share(session: Session, arguments: Namespace, chosen: Chosen) -> None:
-    """A URL for who has no account."""
+    """Print a presigned URL for downloading or uploading an object without an account."""
     asked = session.object_named(arguments.place)
     if not arguments.upload:
         asked, _ = session.find(asked)

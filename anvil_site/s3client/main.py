@@ -1,5 +1,7 @@
-"""Runs one command for users. Exit code 0: done; 1: something failed, or `diff` found a difference; 2: the command
-line is wrong."""
+"""The entry point of the S3 client commands.
+
+The exit status is 0 on success, 1 if something failed or `diff` found a difference, and 2 for a usage error.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,7 @@ PIPE_CLOSED = 128 + signal.SIGPIPE
 
 
 def main(argv: Sequence[str], others: Words | None = None) -> int:
-    """`others`: what else `anvil` can do, for completion."""
+    """Run a command and return its exit status. `others` lists the remaining `anvil` commands for completion."""
     arguments = parse(argv)
     for stream in (sys.stdout, sys.stderr):
         stream.reconfigure(errors="backslashreplace")  # type: ignore[union-attr] # a terminal may know fewer characters
@@ -53,9 +55,10 @@ def main(argv: Sequence[str], others: Words | None = None) -> int:
 
 
 def parse(argv: Sequence[str]) -> Namespace:
-    """Options may stand anywhere, also between names: `cp a b -r s3://photos`. Exits where something is wrong.
+    """Parse the command line, and exit if it is invalid.
 
-    Where `--` ends them, they come first: argparse cannot do both.
+    Options may appear between names, as in `cp a b -r s3://photos`. With `--` they must come first, because argparse
+    cannot combine both features.
     """
     whole = parser()
     own = _commands_below(whole).get(argv[0]) if argv else None
@@ -103,7 +106,10 @@ def _run(arguments: Namespace, others: Words) -> int:
 
 
 def _loaded(command: _Command) -> _Command:
-    """Imports leave no garbage: it is looked for from here on, and never among what they made."""
+    """Enable garbage collection now that `command` is imported, and return it.
+
+    Imports leave no garbage, so the objects created so far are excluded from collection.
+    """
     gc.freeze()
     gc.enable()
     return command

@@ -1,7 +1,7 @@
-"""Keys as names of files, and the reverse. Pure.
+"""Converts between object keys and file names.
 
-A key may be any text: `../x`, `/etc/passwd`, `a//b`. What is no name of a file below the target folder is refused and
-stays where it is; nothing is renamed in silence, so that no two objects become one file.
+A key can be any text, such as `../x`, `/etc/passwd` or `a//b`. Keys that are not valid paths below the target folder
+are rejected instead of silently renamed, so that two objects never map to the same file.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from anvil.s3.failures import CommandFailed
 MOST_KEY_BYTES: Final = 1024
 _MOST_NAME_BYTES: Final = 255
 _JOINERS: Final = "\u200c\u200d"
-"""Invisible, but parts of emoji and of words in several scripts."""
+"""The zero-width joiner and non-joiner. They are invisible, but occur in emoji and in words of several scripts."""
 
 
 def file_steps(name: str) -> tuple[str, ...]:
-    """The folders and the file that `name`, a key or its end, leads to. Raises `CommandFailed` with the reason."""
+    """Split a key or key suffix into path components. Raises `CommandFailed` if it is not a valid relative path."""
     steps = tuple(name.split("/"))
     for step in steps:
         if step in ("", ".", ".."):
@@ -40,7 +40,7 @@ def parents(name: str) -> list[str]:
 
 
 def key_of(name: str) -> str:
-    """Raises `CommandFailed` where no store would have it."""
+    """Return `name` if it is a valid object key. Raises `CommandFailed` if it is too long or not UTF-8."""
     try:
         size = len(name.encode())
     except UnicodeEncodeError as error:
@@ -60,17 +60,20 @@ def as_path(key: str) -> str:
 
 
 def other_spellings(key: str) -> list[str]:
-    """That look the same: macOS writes ü as u and a dot mark, others as one character."""
+    """Return the other Unicode normalization forms of a key.
+
+    They look identical: macOS writes ü as u plus a combining mark, while other systems use one character.
+    """
     return [other for form in ("NFC", "NFD") if (other := unicodedata.normalize(form, key)) != key]
 
 
 def folded(name: str) -> str:
-    """The same for names that are one on the disks of macOS and Windows."""
+    """Fold case and normalize Unicode, so that names that collide on macOS and Windows file systems are equal."""
     return unicodedata.normalize("NFC", unicodedata.normalize("NFC", name).casefold())
 
 
 def shown(text: str) -> str:
-    """On one line of a terminal, which names cannot steer."""
+    """Escape unprintable characters, so that the text stays on one line and cannot control the terminal."""
     if text.isprintable():
         return text
     return "".join(

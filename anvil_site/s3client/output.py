@@ -1,6 +1,6 @@
-"""What commands print: lines for people or JSON for programs, and on a terminal how far the transfers are.
+"""Prints command output as text or JSON, and shows transfer progress on a terminal.
 
-Results go to standard output, the rest to standard error.
+Results go to standard output and everything else to standard error.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ def readable_size(count: float) -> str:
 
 
 def bar(done: int, total: int | None, seconds: float) -> str:
-    """One line; `total` is None as long as more is being found. Pure."""
+    """Format the progress line. `total` is None while more work is still being discovered."""
     rate = done / seconds if seconds else 0.0
     if total is None:
         return f"{readable_size(done)}, {readable_size(rate)}/s"
@@ -37,13 +37,13 @@ def bar(done: int, total: int | None, seconds: float) -> str:
 
 
 def _json_line(fields: object) -> str:
-    """Keep letters readable, but escape everything if the text has a character that could steer a terminal."""
+    """Serialize to one line of JSON. Non-ASCII text is escaped only if the line contains unprintable characters."""
     line = json.dumps(fields, ensure_ascii=False)
     return line if line.isprintable() else json.dumps(fields)
 
 
 class Output:
-    """May be used by many threads."""
+    """A thread-safe writer for a command's results, notices and progress bar."""
 
     def __init__(self, *, as_json: bool, quiet: bool = False) -> None:
         self._as_json, self._quiet = as_json, quiet
@@ -55,13 +55,13 @@ class Output:
         self.has_failed = False
 
     def result(self, line: str, **fields: object) -> None:
-        """`line` is for people and holds names as `shown` has them; `fields` are for programs."""
+        """Print `line`, or `fields` in JSON mode. Names in `line` must already be escaped with `shown`."""
         with self._lock:
             self._clear()
             sys.stdout.write((_json_line(fields) if self._as_json else line) + "\n")
 
     def done(self, line: str, **fields: object) -> None:
-        """As `result`, but nothing that was asked for: `--quiet` leaves it out."""
+        """Print the confirmation of a completed action, unless `--quiet` is set."""
         if not self._quiet:
             self.result(line, **fields)
 

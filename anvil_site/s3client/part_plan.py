@@ -1,11 +1,11 @@
-"""How large objects are cut into parts. Pure."""
+"""Divides large objects into parts for transfer."""
 
 from __future__ import annotations
 
 from typing import Final, NamedTuple
 
 SMALL_BYTES: Final = 16 << 20
-"""Up to here one request carries the whole object, and memory holds it."""
+"""The maximum size of an object that is held in memory and transferred in a single request."""
 MOST_PARTS: Final = 10_000
 LARGEST_OBJECT_BYTES: Final = MOST_PARTS * (5 << 30)
 _STEP_BYTES: Final = 1 << 20
@@ -13,18 +13,18 @@ _STEP_BYTES: Final = 1 << 20
 
 class Span(NamedTuple):
     number: int
-    """From 1, as S3 counts parts."""
+    """The part number, starting at 1 as in S3."""
     start: int
     length: int
 
     @property
     def range(self) -> str:
-        """As requests name it."""
+        """The value of the Range header for this span."""
         return f"bytes={self.start}-{self.start + self.length - 1}"
 
 
 def part_bytes(size: int) -> int:
-    """The same for the same size: who goes on with an upload cuts it as before."""
+    """Return the part size for an object. It depends only on `size`, so a resumed upload uses the same parts."""
     least = -(-size // MOST_PARTS)
     return max(SMALL_BYTES, -(-least // _STEP_BYTES) * _STEP_BYTES)
 

@@ -1,4 +1,4 @@
-"""`--include` and `--exclude`. Pure."""
+"""Matches names against `--include` and `--exclude` patterns."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from anvil.s3.failures import UsageMistaken
 
 _ANCHOR: Final = re.compile(r"(?:\.?/)+")
 _ARBITRARY_NAME: Final = "\0/\0"
-"""A name that only a pattern for every name matches."""
+"""A placeholder name that only catch-all patterns match."""
 
 
 class Rule(NamedTuple):
@@ -50,13 +50,16 @@ class Chosen:
 
     @property
     def selects_by_default(self) -> bool:
-        """Whether a name is selected although no rule asks for it specifically."""
+        """Whether names that no specific rule matches are selected."""
         return self(_ARBITRARY_NAME)
 
 
 class _Pattern:
-    """`*` also matches slashes. A trailing slash matches only folders. A pattern with any other slash is relative to
-    the source, and one without matches at any depth."""
+    """A compiled glob pattern, in which `*` also matches slashes.
+
+    A trailing slash matches only folders. A pattern with any other slash is relative to the source, and one without
+    matches at any depth.
+    """
 
     def __init__(self, rule: Rule) -> None:
         written = normalize("NFC", rule.pattern)

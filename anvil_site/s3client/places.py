@@ -1,4 +1,4 @@
-"""What people write for a file, a bucket or an object: `s3://BUCKET/KEY`, `ALIAS:BUCKET/KEY`, a path, `-`. Pure."""
+"""Parses command-line locations: `s3://BUCKET/KEY`, `ALIAS:BUCKET/KEY`, a local path or `-`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _SCHEME: Final = "s3://"
 @dataclass(frozen=True, slots=True)
 class Remote:
     alias: str
-    """`ENVIRONMENT` for the endpoint that the environment names."""
+    """The endpoint's alias, or `ENVIRONMENT` for the endpoint configured in the environment."""
     place: Place
 
     def __str__(self) -> str:
@@ -28,7 +28,7 @@ class Remote:
         return Remote(self.alias, Place(self.place.bucket, key))
 
     def folder(self) -> Remote:
-        """`photos` and `photos/` are one folder; a bucket is one too."""
+        """Return this location as a folder, adding a trailing slash to a non-empty key if necessary."""
         key = self.place.key
         return self.at(key + "/") if key and not key.endswith("/") else self
 
@@ -45,7 +45,7 @@ Location = Remote | Local
 
 
 def location(text: str, aliases: Container[str]) -> Location:
-    """A path with a colon is one when a slash stands before it: `./a:b`."""
+    """Parse a local or remote location. Text with a slash before its colon, such as `./a:b`, is a local path."""
     if text.startswith(_SCHEME):
         return Remote(ENVIRONMENT, _place(text, text.removeprefix(_SCHEME)))
     alias, colon, rest = text.partition(":")

@@ -1,4 +1,4 @@
-"""Deletes objects and files, but only while they are still what a listing has shown."""
+"""Deletes objects and files, provided that they have not changed since they were listed."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def remove_file(output: Output, path: str, listed: Entry, *, dry_run: bool) -> N
 
 
 def _delete(store: Store, bucket: str, etags: Mapping[str, str], *, lists_again: bool) -> dict[str, str]:
-    """Return the keys that remain, with the reason for each."""
+    """Delete the keys that still have the given ETags. Return the keys that remain, each with the reason."""
     failed = _changed(store, bucket, etags) if lists_again else {}
     keys = [key for key in etags if key not in failed]
     try:

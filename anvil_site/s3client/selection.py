@@ -14,7 +14,10 @@ from anvil_site.s3client.session import Session
 
 
 def refuse_misplaced_patterns(session: Session, chosen: Chosen, folders: Sequence[Location]) -> None:
-    """In `sync site s3://b --exclude site/uploads`, the user means `uploads`, unless a folder `site/site` exists."""
+    """Raise `UsageMistaken` if a pattern starts with the path of the folder that it is relative to.
+
+    In `sync site s3://b --exclude site/uploads`, the user means `uploads`, unless a folder `site/site` exists.
+    """
     for rule in chosen.rules:
         pattern = rule.pattern.removeprefix("./")
         for folder in folders:

@@ -1,4 +1,4 @@
-"""What one command works with: the stores that it names, threads, output."""
+"""The shared state of one command: store connections, worker threads and output."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 class Session:
     def __init__(self, environment: Mapping[str, str], output: Output, jobs: int, profile: str = "") -> None:
-        """`profile`: of AWS's, for what no alias names."""
+        """Create a session. `profile` is the AWS profile for `s3://` locations."""
         self.output = output
         self._environment = environment
         self._jobs = jobs
@@ -79,7 +79,7 @@ class Session:
         return Downloader(self.store(found), self.workers)
 
     def find(self, asked: Remote) -> tuple[Remote, StoredObject]:
-        """The object of this name, or of the same name in other characters. Raises `CommandFailed`."""
+        """Look up an object, also trying other Unicode normalizations of its key. Raises `CommandFailed` if missing."""
         for key in (asked.place.key, *other_spellings(asked.place.key)):
             named = asked.at(key)
             if (found := self.store(asked).find(named.place)) is not None:
@@ -88,7 +88,7 @@ class Session:
         raise CommandFailed(f"there is no object {shown(str(asked))}; {hint}")
 
     def run(self, tasks: Iterable[Callable[[], None]]) -> None:
-        """Side by side."""
+        """Run the tasks concurrently and wait for them to finish."""
 
         def counted() -> Iterator[Callable[[], None]]:
             yield from tasks

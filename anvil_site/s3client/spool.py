@@ -14,7 +14,7 @@ from anvil_site.s3client.comparison import Entry
 
 
 class Spool:
-    """A context manager for use by one thread."""
+    """A sorted, disk-backed collection of entries. Use it as a context manager and from a single thread."""
 
     def __init__(self) -> None:
         self._database = sqlite3.connect("")  # SQLite's name for a temporary database, which overflows to disk
@@ -32,7 +32,7 @@ class Spool:
         self._database.close()
 
     def extend(self, entries: Iterable[Entry], origin: int = 0) -> None:
-        """`origin` tells apart entries of the same name that come from different sources."""
+        """Add entries. `origin` distinguishes entries with the same name from different sources."""
         rows = ((_encoded(one.name), origin, one.size, one.modified, one.etag, one.may_be_link) for one in entries)
         try:
             added = self._database.executemany("INSERT OR REPLACE INTO entries VALUES (?, ?, ?, ?, ?, ?)", rows)
@@ -62,5 +62,5 @@ class Spool:
 
 
 def _encoded(name: str) -> bytes:
-    """UTF-8 sorts like code points. Names of files that are not UTF-8 contain surrogates."""
+    """Encode a name as UTF-8, which sorts in code point order. Surrogates from non-UTF-8 file names are preserved."""
     return name.encode(errors="surrogatepass")

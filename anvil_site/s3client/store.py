@@ -1,7 +1,4 @@
-"""What S3 can do, as far as commands need it.
-
-Must not know: files, the command line, what is printed.
-"""
+"""Wraps the S3 operations that the client commands use."""
 
 from __future__ import annotations
 
@@ -27,15 +24,15 @@ from anvil_site.s3client.part_plan import Span
 
 DELETED_AT_ONCE: Final = 1000
 LINK_HEADER: Final = "x-amz-meta-anvil-link"
-"""Anvil answers GET and HEAD of a link with the link's target and this header."""
+"""The header that Anvil adds when it responds to a GET or HEAD of a link with the link's target."""
 _NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
-"""Characters that keys may have and documents may not, written in any way."""
+"""The characters that are valid in keys but cannot appear in XML, even as character references."""
 _UNPRINTABLE: Final = re.compile("[\x00-\x1f\ufffe\uffff]")
 _DOT_STEP: Final = re.compile(r"(?<![^/])\.\.?(?![^/])")
 
 
 class Place(NamedTuple):
-    """An object's name, or of a folder or bucket the beginning of its objects' names."""
+    """A bucket together with an object key or a key prefix."""
 
     bucket: str
     key: str = ""
@@ -46,7 +43,7 @@ class Place(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Upload:
-    """One in parts that has begun."""
+    """A multipart upload in progress."""
 
     place: Place
     identifier: str
@@ -57,13 +54,13 @@ class StoredObject:
     key: str
     size: int
     modified: float
-    """Seconds since 1970."""
+    """The modification time as a Unix timestamp."""
     etag: str
 
 
 @dataclass(frozen=True, slots=True)
 class Folder:
-    """What has the same beginning up to a `/`."""
+    """A common prefix in a listing, ending in `/`."""
 
     prefix: str
 
@@ -83,7 +80,7 @@ class Store:
         self._keeps_keys: dict[tuple[str, tuple[bool, ...]], bool] = {}
 
     def buckets(self) -> list[tuple[str, float]]:
-        """Names, and when they were made."""
+        """Return the name and creation time of each bucket."""
         found = document_of(self._ask("GET", "/")).iter("Bucket")
         return [(one.findtext("Name") or "", _moment(one.findtext("CreationDate"))) for one in found]
 
@@ -162,7 +159,7 @@ class Store:
         return {one.findtext("Key") or "": one.findtext("Value") or "" for one in found}
 
     def head(self, place: Place) -> tuple[StoredObject, Reply]:
-        """Raises `NotThere`."""
+        """Send a HEAD request and return the object's description and the response. Raises `NotThere` if missing."""
         reply = self._ask("HEAD", f"/{place}", headers={"x-amz-checksum-mode": "ENABLED"})
         return described(place.key, reply), reply
 
@@ -178,7 +175,7 @@ class Store:
         return self._ask("GET", f"/{place}", headers=headers, receive=receive)
 
     def read(self, place: Place, headers: Mapping[str, str]) -> tuple[Reply, bytes]:
-        """What fits into memory."""
+        """Send a GET request and return the response and its body, which must fit in memory."""
         body = b""
 
         def receive(reply: http.client.HTTPResponse) -> None:
@@ -188,14 +185,14 @@ class Store:
         return self.get(place, receive, headers), body
 
     def read_ahead(self, place: Place, headers: Mapping[str, str]) -> AbstractContextManager[None]:
-        """Asks now for what `read` takes within the result."""
+        """Send a GET request in advance. A `read` inside the returned context manager receives its response."""
         return self.connection.ask_ahead(f"/{place}", headers)
 
     def put(self, place: Place, body: Body, size: int, headers: Mapping[str, str]) -> Reply:
         return self._ask("PUT", f"/{place}", headers=headers, body=body, size=size)
 
     def copy(self, source: Place, place: Place, etag: str = "", headers: Mapping[str, str] | None = None) -> str:
-        """Copy on the server, with an `etag` only if the source has it. Return the ETag of the copy."""
+        """Copy an object on the server and return the copy's ETag. If `etag` is given, the source must match it."""
         reply = self._ask("PUT", f"/{place}", headers={**(headers or {}), **_copy_source(source, etag)})
         return (document_of(reply).findtext("ETag") or "").strip('"')
 
@@ -237,7 +234,7 @@ class Store:
         return Upload(place, document_of(reply).findtext("UploadId") or "")
 
     def put_part(self, upload: Upload, number: int, body: Body, size: int, headers: Mapping[str, str]) -> str:
-        """Its ETag."""
+        """Upload one part and return its ETag."""
         query = {"partNumber": str(number), "uploadId": upload.identifier}
         return self._ask("PUT", f"/{upload.place}", query, headers=headers, body=body, size=size).header("etag")
 
@@ -248,7 +245,7 @@ class Store:
         return StoredPart(span.number, span.length, made.findtext("ETag") or "", made.findtext("ChecksumCRC32") or "")
 
     def parts(self, upload: Upload) -> Iterator[StoredPart]:
-        """Raises `NotThere` where the upload has ended."""
+        """Yield the uploaded parts. Raises `NotThere` if the upload was completed or aborted."""
         query = {"uploadId": upload.identifier}
         while True:
             page = document_of(self._ask("GET", f"/{upload.place}", query))
@@ -267,7 +264,7 @@ class Store:
     def complete_upload(
         self, upload: Upload, parts: Sequence[StoredPart], headers: Mapping[str, str] | None = None
     ) -> Any:
-        """The document of the answer."""
+        """Complete a multipart upload and return the parsed XML response."""
         lines = "".join(
             f"<Part><PartNumber>{part.number}</PartNumber><ETag>{_xml_text(part.etag)}</ETag>"
             + (f"<ChecksumCRC32>{part.crc32}</ChecksumCRC32></Part>" if part.crc32 else "</Part>")
@@ -283,7 +280,7 @@ class Store:
 
 
 def described(key: str, reply: Reply) -> StoredObject:
-    """From the headers of HEAD and GET."""
+    """Build a `StoredObject` from the headers of a HEAD or GET response."""
     modified = reply.header("last-modified")
     size = reply.header("content-range").rpartition("/")[2] or reply.header("content-length") or "0"
     seconds = parsedate_to_datetime(modified).timestamp() if modified else 0.0
@@ -300,7 +297,7 @@ def _copy_source(place: Place, etag: str) -> dict[str, str]:
 
 
 def document_of(reply: Reply) -> Any:
-    """Without the namespace, which some stores leave out."""
+    """Parse an XML response, removing the S3 namespace because some stores omit it."""
     text = reply.body.replace(b' xmlns="http://s3.amazonaws.com/doc/2006-03-01/"', b"", 1)
     declares_nothing = b"<!" not in text and b"\0" not in text  # UTF-16 would hide a declaration between zeros
     try:
@@ -311,7 +308,7 @@ def document_of(reply: Reply) -> Any:
 
 
 def _expected(reply: Reply, tag: str) -> Any:
-    """Parse a reply, and refuse any other document, which would look like an empty result."""
+    """Parse a response and require the root element `tag`. Any other document would look like an empty result."""
     document = document_of(reply)
     if document.tag not in (tag, f"{tag.removesuffix('Result')}V2Result"):
         raise CommandFailed(f"the endpoint answers with {document.tag!r} instead of {tag}: check its URL")
@@ -327,10 +324,10 @@ def _name(entry: StoredObject | Folder) -> str:
 
 
 def _escaped(key: str) -> str:
-    """Control characters as references: XML reads a line break in another way than it is written."""
+    """Escape a key for XML. Control characters become references, because parsers normalize literal line breaks."""
     return "".join(f"&#{ord(one)};" if one < " " else one for one in _xml_text(key))
 
 
 def _xml_text(text: str) -> str:
-    """As `xml.sax.saxutils.escape`, whose module loads all of urllib."""
+    """Escape text for XML. This avoids `xml.sax.saxutils`, which imports all of urllib."""
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")

@@ -1,4 +1,4 @@
-"""`sync`: copies what differs, and with `--delete` then removes what is confirmed to be absent at the source."""
+"""The `sync` command, which copies differences and, with `--delete`, removes what is confirmed absent at the source."""
 
 from __future__ import annotations
 
@@ -41,7 +41,10 @@ class Sync:
         self._is_incomplete = False
 
     def run(self) -> None:
-        """Delete only after the copies have succeeded. Only a file that replaces a folder, or the reverse, waits."""
+        """Copy new and changed entries, then delete surplus ones if all copies succeeded.
+
+        A file that replaces a folder, or the reverse, is copied after the deletions.
+        """
         with Spool() as sources, Spool() as targets, Spool() as surplus, Spool() as blocked:
             sources.extend(self._session.entries(self._source, self._chosen, self._gap_in_source))
             if self._delete and not any(map(self._shows_that_source_exists, sources)):
@@ -60,7 +63,10 @@ class Sync:
             self._session.run(map(self._copy, blocked))
 
     def _shows_that_source_exists(self, entry: Entry) -> bool:
-        """A folder with only excluded files, such as `.DS_Store`, may be a drive that is not mounted."""
+        """Return whether this entry proves that the source is not empty.
+
+        A folder with only excluded files, such as `.DS_Store`, may be an unmounted drive.
+        """
         return not self._chosen.selects_by_default or self._chosen(entry.name)
 
     def _pairs(self, sources: Spool, targets: Spool) -> Iterator[Pair]:
@@ -106,7 +112,10 @@ class Sync:
         return may_be_link or (source.size == target.size and self._compares_content(source, target))
 
     def _compares_content(self, source: Entry, target: Entry) -> bool:
-        """Times within one second do not show which is newer, unless a download has set the time of the file."""
+        """Return whether the entries must be compared by content instead of by time.
+
+        Times within the same second do not show which is newer, unless a download has set the time of the file.
+        """
         if self._by_content or not is_same_second(source, target):
             return self._by_content
         if isinstance(self._source, Remote) and isinstance(self._target, Remote):
@@ -151,7 +160,10 @@ class Sync:
             remove_file(self._session.output, str(below(self._target, entry.name)), entry, dry_run=dry_run)
 
     def _is_absent(self, name: str) -> bool:
-        """Ask the source for this name: a listing omits what was skipped, is hidden, or was created meanwhile."""
+        """Check directly whether the source lacks this name.
+
+        Listings omit skipped, hidden and newly created entries.
+        """
         if isinstance(self._source, Local):
             return is_absent(self._source.path, name)
         place = self._source.at(self._source.folder().place.key + name).place
@@ -178,7 +190,10 @@ class Sync:
                 remove_empty_folders(self._target.path, entry.name)
 
     def _remove_implicit_folders(self, target: Remote, surplus: Spool, blocked: Spool) -> None:
-        """SeaweedFS keeps an emptied folder for a while, omits it from listings, and lets no object take its name."""
+        """Delete emptied remote folders whose names are needed for objects.
+
+        SeaweedFS retains an emptied folder for a while, omits it from listings, and rejects an object with its name.
+        """
         if blocked.is_empty:
             return
         store = self._session.store(target)

@@ -1,1 +1,1 @@
-"""Bytes on their way between files and a store, in parts, side by side, resumed after a break."""
+"""Concurrent, resumable, multipart transfers between local files and stores."""

@@ -1,4 +1,4 @@
-"""Bodies of answers to files. On Linux the kernel moves them there from the socket, for half the processor time."""
+"""Writes response bodies to files. On Linux they are spliced from the socket, which halves the CPU time."""
 
 from __future__ import annotations
 
@@ -16,14 +16,17 @@ from anvil.s3.failures import CommandFailed
 from anvil.s3.routes import SILENCE_SECONDS
 
 _BLOCK_BYTES: Final = 256 << 10
-"""At once: several parts at a time stay in the processor's cache between the socket and the file."""
+"""The number of bytes copied at a time. The blocks of several concurrent parts fit in the CPU cache."""
 _UNSUPPORTED: Final = (errno.EINVAL, errno.ENOSYS, errno.EPERM)
 
 
 def written(
     reply: http.client.HTTPResponse, descriptor: int, position: int, length: int, *, is_plain: bool
 ) -> Iterator[int]:
-    """Writes up to `length` bytes, and gives the size of each piece. `is_plain`: not encrypted by TLS."""
+    """Write up to `length` bytes of the body at `position`, yielding the size of each chunk.
+
+    `is_plain` means that the connection does not use TLS.
+    """
     end = position + length
     if is_plain and not reply.chunked and sys.platform == "linux":
         for count in _spliced(reply, descriptor, position, length):
@@ -39,7 +42,7 @@ def written(
 if sys.platform == "linux":
 
     def _spliced(reply: http.client.HTTPResponse, descriptor: int, position: int, length: int) -> Iterator[int]:
-        """Ends early where the system or the disk does not support it; then nothing that was read is lost."""
+        """Splice the body into the file, yielding chunk sizes. If splicing is unsupported, stop without losing data."""
         begun = reply.read(min(length, len(reply.fp.peek())))
         write_at(descriptor, memoryview(begun), position)
         yield len(begun)

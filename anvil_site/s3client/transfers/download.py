@@ -1,4 +1,4 @@
-"""Objects to files. A file has its name only when it is whole; a large one that breaks off goes on where it was."""
+"""Downloads objects to files. A file gets its final name only when complete, and large downloads are resumable."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from anvil_site.s3client.transfers.upload import Advance
 from anvil_site.s3client.transfers.workers import Workers
 
 _PRINTED_AT_ONCE: Final = 4
-"""Parts in memory."""
+"""The maximum number of parts held in memory while writing to a stream."""
 _HERE: Final = b"\1"
 _MD5: Final = re.compile(r"[0-9a-f]{32}")
 _CHECKED: Final = {"x-amz-checksum-mode": "ENABLED"}
@@ -60,7 +60,7 @@ class Downloader:
             remove_unused(abandoned)
 
     def print(self, place: Place, found: StoredObject, output: BinaryIO) -> None:
-        """In order, for pipes."""
+        """Write an object sequentially to a stream, such as a pipe."""
         if found.size <= SMALL_BYTES:
             output.write(self.small(place, found))
             return
@@ -80,7 +80,10 @@ class Downloader:
         return body
 
     def _large(self, place: Place, found: StoredObject, descriptor: int, advance: Advance, is_only_copy: bool) -> None:
-        """One byte for each part stands behind the object's end until all have arrived."""
+        """Download an object in concurrent parts and verify it if it has a checksum.
+
+        To allow resuming, one marker byte per part follows the content in the file until all parts have arrived.
+        """
         _, description = self.store.head(place)
         whole = spans(found.size)
         marks = os.pread(descriptor, len(whole), found.size).ljust(len(whole), b"\0")
@@ -140,7 +143,10 @@ def _unchanged(found: StoredObject) -> dict[str, str]:
 
 
 def _is_as_stored(reply: Reply, body: bytes) -> bool:
-    """By the checksum that takes least to compute. An ETag is the MD5 of what is neither in parts nor encrypted."""
+    """Return whether the body matches the cheapest checksum in the response, or True if there is none.
+
+    The ETag serves as an MD5 for objects that are neither multipart nor encrypted.
+    """
     if expected := of_whole(reply, (checksums.CRC32,)):
         return checksums.CRC32.text(checksums.CRC32.of((body,))) == expected[1]
     if _has_md5_etag(reply):
@@ -154,12 +160,15 @@ def _has_md5_etag(reply: Reply) -> bool:
 
 
 def is_md5(etag: str) -> bool:
-    """And no count of parts behind it."""
+    """Return whether the ETag has the form of an MD5 digest, without a part count suffix."""
     return _MD5.fullmatch(etag) is not None
 
 
 def of_whole(reply: Reply, known: Iterable[checksums.Algorithm]) -> tuple[checksums.Algorithm, str] | None:
-    """A checksum of checksums has `-` and the number of parts behind it."""
+    """Return the algorithm and value of a full-object checksum in the response, or None.
+
+    Composite checksums, which end in `-` and a part count, are ignored.
+    """
     for one in known:
         if (value := reply.header(one.header)) and "-" not in value:
             return one, value
@@ -167,7 +176,10 @@ def of_whole(reply: Reply, known: Iterable[checksums.Algorithm]) -> tuple[checks
 
 
 def _write_whole(body: bytes, target: str, found: StoredObject) -> None:
-    """With few calls of the system: at each, threads take turns, which costs more than the call."""
+    """Write a small file atomically.
+
+    It uses few system calls, because each causes a thread switch that costs more than the call.
+    """
     folder, slash, _ = target.rpartition("/")
     temporary = f"{folder}{slash}{UNFINISHED}{random.getrandbits(96):x}"
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o666)
@@ -183,7 +195,7 @@ def _write_whole(body: bytes, target: str, found: StoredObject) -> None:
 
 
 def _finish(temporary: str, target: str, found: StoredObject) -> None:
-    """With the object's time, by which `sync` sees later that nothing has changed."""
+    """Rename a download into place with the object's modification time, so that `sync` sees it as unchanged."""
     if found.modified:
         os.utime(temporary, (found.modified, found.modified))
     try:
@@ -193,7 +205,7 @@ def _finish(temporary: str, target: str, found: StoredObject) -> None:
 
 
 def _reserve(descriptor: int, count: int) -> None:
-    """Makes room on the disk at once, which makes writing a third cheaper. Raises `CommandFailed` where it is full."""
+    """Preallocate disk space, which cuts the cost of writing by a third. Raises `CommandFailed` if the disk is full."""
     try:
         os.posix_fallocate(descriptor, 0, count)
     except OSError as error:

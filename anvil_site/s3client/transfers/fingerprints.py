@@ -17,7 +17,7 @@ _TIMESTAMP_GRANULARITY_SECONDS: Final = 2.0
 
 
 class Fingerprint:
-    """Create it before reading the file, then `record` what was read."""
+    """A file's status and checksums, for detecting changes. Create it before reading, then `record` what was read."""
 
     def __init__(self, path: str, status: os.stat_result) -> None:
         self._path = path

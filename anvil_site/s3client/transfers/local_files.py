@@ -1,4 +1,4 @@
-"""Files below a folder, in the order in which S3 lists keys; and places for new ones that are surely below it."""
+"""Lists local files in S3 key order, and maps keys to paths that cannot escape the target folder."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ if TYPE_CHECKING:
     from sqlite3 import Connection
 
 UNFINISHED: Final = ".anvil-part-"
-"""Begins the names of files that are not whole yet."""
+"""The name prefix of incomplete downloads."""
 
 
 class Gap(Enum):
-    """Why something below a folder is not among its files."""
+    """The reason why a directory entry was omitted from a listing."""
 
     UNREADABLE = auto()
     LINK = auto()
@@ -119,11 +119,15 @@ def sync_to_disk(path: str) -> None:
 
 
 class Destination:
-    """A folder that objects are written below, and never beside, whatever their keys are and links there say."""
+    """A download folder. It prevents keys and symbolic links from directing writes outside the folder."""
 
     def __init__(self, root: str, *, makes: bool = True, folds: bool | None = None, follows_links: bool = True) -> None:
-        """`makes`: whether folders are made. `folds`: whether `A` and `a` are one name there; None finds out.
-        `follows_links`: whether to write through a link to another folder below the root, so two names can be one."""
+        """Use `root` as the download folder.
+
+        `makes` enables the creation of folders. `folds` specifies whether the file system is case-insensitive, and None
+        detects it. `follows_links` allows writing through a link to another folder below the root, in which case two
+        names can refer to the same file.
+        """
         self._follows_links = follows_links
         self._root = Path(root)
         self._checked_folder = lru_cache(maxsize=10_000)(self._made)
@@ -132,7 +136,10 @@ class Destination:
         self._lock = threading.Lock()
 
     def path(self, name: str) -> str:
-        """For a file, in a folder that is there; for what ends in a slash, that folder. Raises `CommandFailed`."""
+        """Return the local path for `name`, creating its folders if enabled.
+
+        A name that ends in a slash denotes a folder. Raises `CommandFailed` if the name cannot be used.
+        """
         *folders, last = file_steps(name.removesuffix("/"))
         if name.endswith("/"):
             return str(self._checked_folder((*folders, last)))
@@ -141,7 +148,7 @@ class Destination:
         return last if folder == "." else f"{folder.removesuffix('/')}/{last}"
 
     def _take(self, name: str) -> None:
-        """Where two keys are one file, the second would replace the first."""
+        """Reserve a name. Raises `CommandFailed` if it collides with another on a case-insensitive file system."""
         with self._lock:
             if self._folds is None:
                 self._folds = _folds_names(self._root)

@@ -1,4 +1,4 @@
-"""Files that one process at a time works with."""
+"""Exclusive file locks that prevent two processes from working on the same transfer."""
 
 from __future__ import annotations
 
@@ -14,8 +14,10 @@ from anvil.s3.failures import CommandFailed
 
 @contextmanager
 def locked_file(path: Path, refusal: str, mode: int = 0o600) -> Iterator[BinaryIO]:
-    """What is there, or a new file; never what a link there points to. Raises `CommandFailed` with `refusal` where
-    another process has it."""
+    """Open or create a file without following a symbolic link, and lock it.
+
+    Raises `CommandFailed` with the message `refusal` if another process holds the lock.
+    """
     while True:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, mode)
         with open(descriptor, "r+b", buffering=0) as file:
@@ -31,7 +33,7 @@ def locked_file(path: Path, refusal: str, mode: int = 0o600) -> Iterator[BinaryI
 
 
 def _is_at(descriptor: int, path: Path) -> bool:
-    """Who had it before may have renamed or removed it since."""
+    """Return whether the open file is still at `path`. The previous lock holder may have renamed or deleted it."""
     try:
         return os.path.samestat(os.fstat(descriptor), os.lstat(path))
     except FileNotFoundError:
@@ -39,6 +41,6 @@ def _is_at(descriptor: int, path: Path) -> bool:
 
 
 def remove_unused(path: Path) -> None:
-    """Unless another process works with it."""
+    """Delete a file unless another process has locked it."""
     with suppress(CommandFailed, OSError), locked_file(path, ""):
         path.unlink()

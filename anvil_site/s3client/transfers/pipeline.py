@@ -1,7 +1,6 @@
-"""Many small downloads in one thread, which asks for the next ones before it takes an answer.
+"""Runs many small downloads in one thread, sending further requests before it reads a response.
 
-Threads would change at each of a file's dozen calls of the system, and that costs more than the calls. Must not know:
-what is asked.
+With multiple threads, each of the dozen system calls per file causes a thread switch that costs more than the call.
 """
 
 from __future__ import annotations
@@ -14,19 +13,19 @@ from time import monotonic
 from typing import Final
 
 WORTH_FROM: Final = 200
-"""So many go to threads first: these open their connections side by side."""
+"""The number of downloads given to the thread pool, which connects in parallel, before the pipeline is used."""
 SLOW_SECONDS: Final = 0.002
-"""For a file, without the wait for its answer."""
+"""The processing time above which a file counts as slow, excluding the wait for the response."""
 _SLOW_AHEAD: Final = 50
-"""So many more slow files than quick ones, and threads do better: as on a network's disk."""
+"""The excess of slow files over fast ones at which the thread pool takes over, for example on a network drive."""
 
 Asked = AbstractContextManager[None]
-"""Entered when the answer has begun to arrive."""
+"""A request sent in advance. Entering the context waits until the response starts to arrive."""
 
 
 @dataclass(frozen=True, slots=True)
 class Foreseen:
-    """A task whose request can be sent before it begins. It does without, too."""
+    """A task whose request can optionally be sent before the task starts."""
 
     ask: Callable[[], Asked]
     task: Callable[[], None]
@@ -36,17 +35,20 @@ class Foreseen:
 
 
 class Pipeline:
-    """`takes` is for the thread that finds tasks, the rest for the one that does them."""
+    """A queue of downloads whose requests have already been sent.
+
+    The thread that produces tasks calls `takes`. The thread that runs them calls the other methods.
+    """
 
     def __init__(self, depth: int) -> None:
-        """So many are asked for at least, and twice as many at most."""
+        """Create a pipeline with between `depth` and twice `depth` requests in flight."""
         self._depth = depth
         self._asked: deque[tuple[Asked, Foreseen, float]] = deque()
         self._offered = 0
         self._slow = 0
 
     def takes(self) -> bool:
-        """Whether the next task is for it."""
+        """Return whether the next task should run in the pipeline instead of the thread pool."""
         self._offered += 1
         return self._offered > WORTH_FROM and self._slow < _SLOW_AHEAD
 

@@ -1,4 +1,4 @@
-"""Objects to objects: copied by the store itself, or through this machine between two stores or accounts."""
+"""Copies objects, either on the server or, between different stores or accounts, through this machine."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from anvil_site.s3client.transfers.download import Downloader, read_span
 from anvil_site.s3client.transfers.upload import IN_PARTS, Advance, Uploader, Written
 
 LARGEST_COPY_BYTES: Final = 5 << 30
-"""The most that S3 copies in one request."""
+"""The maximum object size that S3 copies in one request."""
 _KEPT: Final = frozenset(
     (
         *("cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires"),
@@ -36,7 +36,7 @@ class Relay:
     advance: Advance
     notice: Callable[[str], None]
     content_type: str = ""
-    """Replaces the type of the source."""
+    """The content type to use instead of the source's, if set."""
     copies_tags: bool = True
     moves: bool = False
 
@@ -145,7 +145,10 @@ class Relay:
             raise CommandFailed(f"its tags cannot be read ({error}): {_WITHOUT_TAGS}") from error
 
     def _require_tags(self, target: Place, tags: Mapping[str, str]) -> None:
-        """Garage accepts tags and drops them. A store that only denies reading them has stored them."""
+        """Raise `CommandFailed` if the target did not store the tags.
+
+        Garage accepts tags and drops them. If reading them is denied, they are assumed to be stored.
+        """
         try:
             if self.uploader.store.tags(target) == tags:
                 return
@@ -156,7 +159,7 @@ class Relay:
 
 
 def _as_sent(value: str) -> str:
-    """Headers are read as Latin-1 but written as UTF-8, so the bytes of a UTF-8 value must be decoded first."""
+    """Decode a UTF-8 header value for forwarding. Headers are read as Latin-1 but written as UTF-8."""
     try:
         return value.encode("latin-1").decode()
     except UnicodeError:

@@ -1,7 +1,7 @@
-"""Files and streams to objects. An interrupted multipart upload resumes when the same command is run again.
+"""Uploads files and streams. An interrupted multipart upload resumes when the same command is run again.
 
-The upload ID is kept in a file of the user's. The store says which parts have arrived, and each is compared with the
-file again.
+The upload ID is saved in the user's state directory. On resuming, each part that the store lists is compared with the
+file.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from anvil_site.s3client.transfers.workers import Workers
 Advance = Callable[[int], None]
 """Reports progress in bytes. The count is negative when bytes must be sent again."""
 _STREAMED_AT_ONCE: Final = 4
-"""Parts of a stream in memory."""
+"""The maximum number of parts of a stream held in memory."""
 _ATTEMPTS_FOR_CHANGING_FILE: Final = 3
 IN_PARTS: Final = {"x-amz-checksum-algorithm": "CRC32", "x-amz-checksum-type": "FULL_OBJECT"}
 
@@ -112,7 +112,11 @@ class Uploader:
         return StoredPart(span.number, span.length, etag, crc32)
 
     def complete(self, upload: Upload, parts: Sequence[StoredPart]) -> Written:
-        """A retry after a lost reply finds no upload. It counts as done only if the object consists of these parts."""
+        """Complete a multipart upload.
+
+        A retry after a lost response finds no upload. This counts as success only if the object consists of these
+        parts.
+        """
         size = sum(part.size for part in parts)
         try:
             return Written(size, (self.store.complete_upload(upload, parts).findtext("ETag") or "").strip('"'))
@@ -203,7 +207,7 @@ def _crc32(body: bytes) -> str:
 
 
 def _is_same(old: StoredPart, crc32: str, descriptor: int, span: Span) -> bool:
-    """The file may have changed since the part was sent. A store that keeps no CRC gives the MD5 as the ETag."""
+    """Return whether an uploaded part still matches the file, by its CRC-32 or else by the MD5 in its ETag."""
     if old.crc32:
         return old.crc32 == crc32
     return checksums.md5(blocks(descriptor, span)).hex() == old.etag.strip('"')
@@ -226,7 +230,7 @@ class _Counted:
 
 
 def _growing(file: BinaryIO, block: bytes) -> Iterator[bytes]:
-    """Yield `block` and all that follows it."""
+    """Yield `block`, followed by the rest of the stream in blocks of increasing size."""
     for number in range(1, MOST_PARTS + 1):
         yield block
         if not (block := file.read(SMALL_BYTES << number // 1500)):

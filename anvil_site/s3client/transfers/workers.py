@@ -1,4 +1,4 @@
-"""Threads for files, and others for the parts of large ones: whoever waits for parts keeps none of them waiting."""
+"""Thread pools for transfers. Files and parts use separate pools, so a file waiting for its parts cannot block them."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ Item = TypeVar("Item")
 Result = TypeVar("Result")
 
 _WAITING_FOR_EACH: Final = 16
-"""Items that are taken from a long list before a thread is free for them."""
+"""The maximum number of queued tasks per thread."""
 _WAITING_FOR_PIPELINE: Final = 2_000
-"""Half of them last while the next page of a listing is fetched."""
+"""The maximum number of tasks queued for the pipeline. Half of them keep it busy while a listing page is fetched."""
 
 
 class Workers:
@@ -34,7 +34,7 @@ class Workers:
             pool.shutdown()
 
     def parts(self, work: Callable[[Item], Result], items: Iterable[Item]) -> list[Result]:
-        """In the order of the items. The first failure ends what has not begun."""
+        """Apply `work` to the items concurrently and return the results in order. A failure cancels pending items."""
         futures = [self._parts.submit(work, item) for item in items]
         try:
             for future in futures:
@@ -47,7 +47,7 @@ class Workers:
         return [future.result() for future in futures]
 
     def in_order(self, work: Callable[[Item], Result], items: Iterable[Item], *, ahead: int) -> Iterator[Result]:
-        """As `parts`, for items that are large: at most `ahead` of them are in memory."""
+        """Apply `work` concurrently and yield the results in order, with at most `ahead` items in memory."""
         running: deque[Future[Result]] = deque()
         for item in items:
             running.append(self._parts.submit(work, item))
@@ -57,7 +57,7 @@ class Workers:
             yield running.popleft().result()
 
     def run(self, tasks: Iterable[Callable[[], None]]) -> None:
-        """Files side by side. Each task reports what became of it; what one raises ends them all."""
+        """Run file tasks concurrently. Each task reports its own result, and an exception aborts the whole run."""
         pipeline = Pipeline(self._count)
         given_up = threading.Event()
         backlog = _Backlog(self._files, self._count, self._count * _WAITING_FOR_EACH, given_up)
@@ -84,8 +84,11 @@ class Workers:
 
 
 class _Backlog:
-    """Tasks that wait for a thread. Who adds them is woken for many at once: a future for each would cost a tenth of
-    what a small file does."""
+    """A bounded queue of tasks for a thread pool.
+
+    A blocked producer is woken once for many tasks, because a future per task would add 10% to the cost of a small
+    file.
+    """
 
     def __init__(
         self,
@@ -96,7 +99,7 @@ class _Backlog:
         *,
         when_empty: Callable[[], None] = lambda: None,
     ) -> None:
-        """`count`: of threads. Once `given_up`, what has not begun does not begin."""
+        """Create a queue of up to `most` tasks for `count` threads. No task starts after `given_up` is set."""
         self._pool = pool
         self._count = count
         self._most = most
@@ -107,7 +110,7 @@ class _Backlog:
         self.threads: list[Future[None]] = []
 
     def add(self, task: Callable[[], None]) -> None:
-        """Waits while it is full."""
+        """Queue a task, blocking while the queue is full."""
         if len(self.threads) < self._count:
             self.threads.append(self._pool.submit(self._work))
         self._tasks.put(task)
@@ -121,7 +124,7 @@ class _Backlog:
             self._tasks.put(None)
 
     def _work(self) -> None:
-        """Until it is closed and empty, or given up."""
+        """Run tasks until the queue is closed and empty, or the run is aborted."""
         try:
             while (task := self._next()) is not None and not self._given_up.is_set():
                 if not self._has_room.is_set() and self._is_short():
