@@ -1,7 +1,8 @@
-"""Django's settings, one module a topic. Importable with an empty environment: every difference is a variable.
+"""The Django settings, with one module per topic.
 
-The defaults here serve `manage.py check`, mypy and the tests; `anvil_serve` and `manage.py` put the node's real
-values into the environment before Django is set up (see `configuration/options.py` and `databases/database_access.py`).
+Deployments differ only in environment variables, and the package can be imported without any. The defaults serve
+`manage.py check`, mypy and the tests. `anvil_serve` and `manage.py` put the node's real values into the environment
+before Django is set up (see `configuration/options.py` and `databases/database_access.py`).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The look of the Django admin (django-unfold), and the way around it."""
+"""The appearance and navigation of the Django admin (django-unfold)."""
 
 from __future__ import annotations
 
@@ -47,11 +47,14 @@ _NAVIGATION = {
         ("Console users", "group", "control_adminuser_changelist"),
     ),
 }
-"""Title, icon (of Google's Material Symbols, which come with unfold) and URL name."""
+"""The sidebar entries by group: title, icon (from Material Symbols, bundled with unfold) and URL name."""
 
 
 def navigation(request: HttpRequest) -> list[dict[str, Any]]:
-    """A function, because Django asks for settings before there are URLs and models."""
+    """Return the sidebar entries available to the user.
+
+    This is a callback because Django loads settings before URLs and models.
+    """
     is_offered = import_string("control.admin.tenancy.is_offered")
     groups = [
         {"title": group, "items": [_line(request, *line) for line in lines if is_offered(request, line[2])]}

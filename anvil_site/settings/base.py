@@ -1,4 +1,4 @@
-"""Applications, middleware, templates, static files, time."""
+"""Settings for installed applications, middleware, templates, static files and time zones."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Django leaves the logging alone: `anvil_site/logs.py` configures it once for each process."""
+"""Disables Django's logging setup. `anvil_site/logs.py` configures logging once per process."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Django REST framework and the OpenAPI document of `/api/v1/`."""
+"""Settings for Django REST framework and the OpenAPI document of `/api/v1/`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Secrets, hosts, cookies."""
+"""Settings for the secret key, allowed hosts, cookies and password validation."""
 
 from __future__ import annotations
 
@@ -10,7 +10,10 @@ from anvil_site.configuration.option_sources import option_text
 
 
 def _secret_key() -> str:
-    """The given one; else one that every node with the same JWT_SECRET has; else (checks, tests) a random one."""
+    """Return DJANGO_SECRET_KEY if it is set, or else a key derived from JWT_SECRET, which is the same on all nodes.
+
+    If neither is set, as in checks and tests, return a random key.
+    """
     given = option_text("DJANGO_SECRET_KEY", os.environ)
     if given:
         return given
