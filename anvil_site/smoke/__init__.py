@@ -1,1 +1,1 @@
-"""`anvil smoke`: what an operator tries after each deployment, before users depend on it."""
+"""The `anvil smoke` command, with which an operator verifies a deployment before users depend on it."""

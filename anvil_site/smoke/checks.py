@@ -1,4 +1,4 @@
-"""The checks of a deployment, in their order: later ones use what earlier ones made."""
+"""The ordered list of smoke checks. Later checks use resources that earlier ones created."""
 
 from __future__ import annotations
 

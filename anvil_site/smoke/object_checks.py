@@ -1,4 +1,4 @@
-"""Checks of what clients do with buckets and objects, by S3 and by the native API."""
+"""Smoke checks for bucket and object operations over S3 and the native API."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from anvil_site.smoke.trial import GROUP, Trial
 from dataplane.native.blocking import native_calls
 
 _LARGE = 1 << 20
-"""Stored in shards, not in the database."""
+"""An object size that is large enough to be stored in shards instead of the database."""
 _CHUNK = 64 << 10
 
 

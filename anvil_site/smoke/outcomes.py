@@ -1,7 +1,4 @@
-"""Runs checks one after the other, each within a time of its own, and says how each ended.
-
-Must not know: what is checked, how it is shown.
-"""
+"""Runs smoke checks in sequence, each with its own timeout, and reports their outcomes."""
 
 from __future__ import annotations
 
@@ -29,18 +26,21 @@ class State(StrEnum):
 
 
 class CheckFailed(Exception):
-    """`str()` says what was found and what was expected."""
+    """A check failed. The message states the actual and the expected result."""
 
 
 class NotConfigured(Exception):
-    """`str()` says what is missing."""
+    """A check does not apply because a feature is not configured. The message states what is missing."""
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
     name: str
     run: Callable[[Any], str]
-    """Returns what was seen. Raises `CheckFailed`, `NotConfigured`, or whatever the parts that it uses raise."""
+    """The function that performs the check and returns a summary.
+
+    It raises `CheckFailed` or `NotConfigured`, and may propagate other exceptions.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,7 @@ class Outcome:
 
 
 def run_checks(checks: Sequence[Check], subject: Any, *, seconds: float = CHECK_SECONDS) -> Iterator[Outcome]:
-    """From the main thread."""
+    """Run the checks and yield their outcomes. Call this from the main thread, because timeouts use signals."""
     for number, check in enumerate(checks, start=1):
         began = time.monotonic()
         state, reason = _result(check, subject, seconds)
@@ -84,7 +84,7 @@ def _result(check: Check, subject: Any, seconds: float) -> tuple[State, str]:
 
 @contextmanager
 def time_limit(seconds: float) -> Iterator[None]:
-    """Raises `CheckFailed` in the middle of whatever blocks."""
+    """Raise `CheckFailed` inside the block after `seconds`, interrupting any blocking call."""
 
     def stop(*_: object) -> None:
         raise CheckFailed(f"no result within {seconds:g} s")

@@ -1,4 +1,4 @@
-"""Checks of what is kept up to date around objects: searches, indexes, relationships, watches; and of operations."""
+"""Smoke checks for search, indexes, relationships, watches, backups and monitoring."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ from dataplane.metadata.vectors.item_rows import VectorsUnavailable
 _SECONDS: Final = 10.0
 _PAUSE_SECONDS: Final = 0.2
 _EVERYWHERE_SECONDS: Final = 10.0
-"""Within which every worker knows of a changed relationship; it takes a second."""
+"""The time allowed for a relationship change to reach every worker. It normally takes a second."""
 _LAGS: Final = ("anvil_index_lag_seconds", "anvil_process_loop_lag_seconds")
 
 
@@ -96,7 +96,7 @@ def relations(trial: Trial) -> str:
 
 
 def watches(trial: Trial) -> str:
-    """One that begins, one that goes on from the first one's token."""
+    """Check that a watch delivers an event and that a second watch resumes from its token."""
     token = next(_told(trial, "bookmark", "")).token
     trial.store.put(Place(trial.bucket, "watched/1"), b"x", 1, {})
     first = next(_told(trial, "change", token))
@@ -109,7 +109,10 @@ def watches(trial: Trial) -> str:
 
 
 def backups(trial: Trial) -> str:
-    """Whether one can be made: both databases are held still for a moment. What is scheduled must have worked."""
+    """Check that a backup is possible and that scheduled backups have succeeded.
+
+    This briefly pauses both databases to obtain a consistent snapshot.
+    """
     options = load_options(os.environ)
     with one_instant(urls_by_alias(options), tables_of(GLOBAL_ALIAS)) as instant:
         can = f"both databases can be read as of one instant, {instant.moment:%H:%M:%S}"
@@ -170,7 +173,7 @@ def _wait_until_may_read(store: Store, place: Place, *, allowed: bool) -> None:
 
 
 def _get(url: str) -> tuple[int, str, str]:
-    """Unsigned: status, text, request id."""
+    """Send an unsigned GET request and return the status, body text and request ID."""
     reply: Any
     try:
         reply = urllib.request.urlopen(url, timeout=_SECONDS)  # noqa: S310 - checked by the command

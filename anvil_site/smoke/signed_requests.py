@@ -1,4 +1,4 @@
-"""Requests of the S3 Vectors API, and uploads in signed chunks: no other command sends them."""
+"""Sends S3 Vectors requests and uploads with signed chunks, which only the smoke checks need."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _EMPTY: Final = hashlib.sha256(b"").hexdigest()
 
 
 def ask_vectors(caller: Endpoint, operation: str, parameters: Mapping[str, object]) -> Any:
-    """Raises `CheckFailed` with the refusal."""
+    """Call an S3 Vectors operation and return its JSON response. Raises `CheckFailed` on an error response."""
     body = json.dumps(parameters).encode()
     headers = {"x-amz-content-sha256": hashlib.sha256(body).hexdigest(), "content-type": "application/json"}
     signed = _signed(caller, "POST", f"/{operation}", headers, "s3vectors")
@@ -33,7 +33,7 @@ def ask_vectors(caller: Endpoint, operation: str, parameters: Mapping[str, objec
 
 
 def put_in_signed_chunks(caller: Endpoint, bucket: str, key: str, chunks: Sequence[bytes]) -> None:
-    """As SDKs send a stream: each chunk has a signature that depends on the one before. Raises `CheckFailed`."""
+    """Upload an object in chunks with chained signatures, as the SDKs do for streams. Raises `CheckFailed`."""
     size = sum(map(len, chunks))
     path = encoded_path(f"/{bucket}/{key}")
     headers = {

@@ -1,7 +1,4 @@
-"""What the checks work with: a tenant of their own, which goes with all that was made in it.
-
-Must not know: single checks.
-"""
+"""Creates the temporary tenant in which the smoke checks run, and deletes it with all its resources."""
 
 from __future__ import annotations
 
@@ -28,10 +25,10 @@ from dataplane.metadata.models import VectorBucketRow
 
 PREFIX: Final = "smoke-"
 GROUP: Final = "group"
-"""Of PersonalDB, in a bucket."""
+"""The name of the PersonalDB group that the checks create in their bucket."""
 ORIGIN: Final = Origin("command:smoke")
 LEFT_BEHIND: Final = timedelta(hours=1)
-"""A tenant of that age belongs to a run that was killed."""
+"""The age after which a smoke tenant is assumed to be left over from a killed run."""
 
 
 @dataclass
@@ -39,9 +36,9 @@ class Trial:
     url: str
     region: str
     name: str = field(default_factory=lambda: PREFIX + secrets.token_hex(6))
-    """Of the tenant and of its bucket."""
+    """The name of both the tenant and its bucket."""
     credential: Credential | None = None
-    """Of an app that may do everything in the tenant."""
+    """The credential of an app with full access to the tenant."""
     has_bucket: bool = False
 
     def begin(self) -> None:
@@ -73,7 +70,7 @@ def store_of(url: str, region: str, credential: Credential) -> Store:
 
 
 def new_app(tenant: Tenant, name: str, *, allowed: bool) -> Credential:
-    """`allowed` to do everything in its tenant, else nothing."""
+    """Create an app and return its credential. It has full access to the tenant if `allowed`, and none otherwise."""
     issued = apps.create(tenant, name, key_ring=installed().key_ring, origin=ORIGIN)
     if allowed:
         policies.grant(issued.credential.app, action="*", resource="*", origin=ORIGIN)
@@ -81,7 +78,7 @@ def new_app(tenant: Tenant, name: str, *, allowed: bool) -> Credential:
 
 
 def remove_all(url: str, region: str, name: str) -> list[str]:
-    """Removes the tenant `name`, if it is there, and those of runs that were killed; their names."""
+    """Delete the tenant `name`, if it exists, and any tenants left by killed runs. Return their names."""
     mine = Tenant.objects.filter(name=name)
     others = Tenant.objects.filter(name__startswith=PREFIX, created_at__lt=Now() - LEFT_BEHIND)
     found = [*mine, *filter(_was_created_by_a_run, others.exclude(name=name))]
@@ -91,7 +88,10 @@ def remove_all(url: str, region: str, name: str) -> list[str]:
 
 
 def _was_created_by_a_run(tenant: Tenant) -> bool:
-    """The name proves nothing: a customer's tenant may begin with the same prefix."""
+    """Return whether the audit trail shows that a smoke run created the tenant.
+
+    The name is not enough, because a customer's tenant may have the same prefix.
+    """
     creation = AuditEntry.objects.filter(action="tenant.create", tenant=tenant.name).order_by("-id").first()
     return creation is not None and creation.actor == ORIGIN.actor
 
