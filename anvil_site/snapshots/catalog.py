@@ -36,7 +36,7 @@ class Schedule:
 @dataclass(slots=True)
 class Catalog:
     lineage: str = field(default_factory=lambda: secrets.token_hex(4))
-    """Tells the snapshots of this database from those of another one that used the same stores."""
+    """A random ID that distinguishes this database's snapshots from those of another that used the same stores."""
     kept: list[SnapshotLayout] = field(default_factory=list)
     """The complete snapshots, oldest first."""
     discarded: list[SnapshotLayout] = field(default_factory=list)

@@ -33,9 +33,9 @@ _ACTIVITY: Final = """
 @dataclass(frozen=True, slots=True)
 class DatabaseState:
     now: float
-    """Unix seconds by the regional database's clock."""
+    """The current Unix time according to the regional database."""
     fingerprint: str
-    """Changes whenever a new snapshot is needed."""
+    """A digest that changes whenever a new snapshot is needed."""
 
 
 def snapshot_tables() -> dict[str, list[str]]:

@@ -1,4 +1,4 @@
-"""Questions about databases that may not have any tables yet."""
+"""Inspects databases that may not have any tables yet."""
 
 from __future__ import annotations
 

@@ -46,7 +46,7 @@ class Descriptor:
     lineage: str
     version: str
     keys: dict[str, str]
-    """For each server key that the rows may need, a text that only this key decrypts."""
+    """A test ciphertext for each server key that the rows may need, used to verify that key."""
     key_id: str
     sealed: str
     format: int = FORMAT
@@ -60,7 +60,10 @@ class Descriptor:
 
     @classmethod
     def decode(cls, prefix: str, data: bytes) -> Descriptor:
-        """Raise `DamagedFile` if the bytes are not a descriptor, and `BackupFailed` if they are of another format."""
+        """Parse a descriptor.
+
+        Raise `DamagedFile` if it is malformed, and `BackupFailed` if its format is unsupported.
+        """
         try:
             fields = json.loads(data)
             if fields["format"] != FORMAT:

@@ -25,7 +25,7 @@ from dataplane.transport.base import ShardTransport
 
 _POLL_SECONDS: Final = 30.0
 _TIMEOUT_SECONDS: Final = 24 * 3600
-"""After this time a snapshot is given up, so that a hanging one does not keep the lease from other nodes."""
+"""The time after which a snapshot is aborted, so that a hung one does not hold the lease indefinitely."""
 
 
 def snapshot_jobs(
@@ -79,7 +79,10 @@ class SnapshotJob:
             raise Unavailable(f"No metadata snapshot was written: {error}") from error
 
     async def report_age(self) -> None:
-        """Set the gauge. While the database is down, the last known change keeps ageing."""
+        """Update the snapshot age metric.
+
+        While the database is down, the age of the last known change keeps growing.
+        """
         try:
             catalog, state = await self._look()
             since = self._pending_since(catalog, state)
@@ -89,7 +92,7 @@ class SnapshotJob:
             metrics.METADATA_SNAPSHOT_AGE.set(0 if pending is None else max(0.0, time.monotonic() - pending))
 
     def _pending_since(self, catalog: Catalog, state: DatabaseState) -> float | None:
-        """Return the time of the oldest unsaved change, also if no node has been able to record it."""
+        """Return the time of the oldest unsaved change, even if no node has been able to record it."""
         if catalog.pending_since is not None or catalog.fingerprint == state.fingerprint:
             return catalog.pending_since
         if self._noticed is None or self._noticed[0] != catalog.fingerprint:

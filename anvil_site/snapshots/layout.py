@@ -29,7 +29,7 @@ def snapshot_name(prefix: str) -> str:
 @dataclass(frozen=True, slots=True)
 class SnapshotLayout:
     prefix: str
-    """The start of the ids of all its pieces."""
+    """The common prefix of the IDs of the snapshot's pieces."""
     k: int
     m: int
     stores: tuple[int, ...]

@@ -22,7 +22,7 @@ _COPIES_AT_ONCE = 16
 
 
 class StoresFailed(BackupFailed):
-    """Some stores did not take their shards. Another attempt may succeed without them."""
+    """Some stores failed to write their shards. Another attempt may succeed without them."""
 
     def __init__(self, failures: Mapping[int, ShardFailure]) -> None:
         super().__init__("; ".join(str(failure) for failure in failures.values()))

@@ -25,11 +25,11 @@ from dataplane.transport.base import ShardTransport
 logger = logging.getLogger(__name__)
 
 _PLACEMENTS: Final = 3
-"""How often a snapshot is attempted in one run; each attempt avoids the stores that failed before."""
+"""The maximum number of snapshot attempts in one run. Each attempt avoids the stores that failed before."""
 
 
 class Upkeep:
-    """One turn of the lease holder. Every change to the catalog is saved under the lease's token."""
+    """One round of snapshot maintenance by the lease holder. Catalog updates are fenced by the lease's token."""
 
     def __init__(
         self,
@@ -52,7 +52,10 @@ class Upkeep:
         self._clock_offset = state.now - time.monotonic()
 
     async def run(self) -> None:
-        """Do what is due. Raise `BackupFailed` if a snapshot fails, and `LeaseLostError`."""
+        """Check, write and delete snapshots as scheduled.
+
+        Raises `BackupFailed` if a snapshot fails, and `LeaseLostError` if the lease is lost.
+        """
         catalog = self._catalog
         if catalog.is_check_due(self._now(), self._schedule):
             await self._check()
@@ -143,7 +146,7 @@ class Upkeep:
         return await storage.write_descriptor(self._transport, layout, descriptor.encode())
 
     async def _delete_discarded(self) -> None:
-        """Delete what can be reached. The rest stays in the catalog until its stores return or are removed."""
+        """Delete discarded snapshots. Unreachable ones stay in the catalog until their stores return or are removed."""
         left = [await storage.delete(self._transport, layout) for layout in self._catalog.discarded]
         self._catalog.discarded = [layout for layout in left if layout is not None]
         await self._save()

@@ -1,1 +1,1 @@
-"""`anvil recover`: rebuilds empty databases from a metadata snapshot and the shards that are in the stores."""
+"""The `anvil recover` command, which rebuilds empty databases from a metadata snapshot and the stored shards."""

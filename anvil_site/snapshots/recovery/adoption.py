@@ -1,4 +1,4 @@
-"""Decides where the row of a blob should point, given the shards that were found. The functions are pure."""
+"""Determines the shard locations to record for a blob, based on the shards found during a recovery."""
 
 from __future__ import annotations
 
@@ -32,9 +32,9 @@ class Adoption:
     coding: Coding
     stores: tuple[int, ...]
     found: int
-    """How many of the shards were found."""
+    """The number of shards that were found."""
     unchecked: int
-    """How many of the others may be on stores that nobody has looked at."""
+    """The number of missing shards that may be on stores that were not scanned."""
 
     @property
     def is_readable(self) -> bool:

@@ -26,8 +26,10 @@ from dataplane.jobs.scans.pass_names import orphans_name
 from dataplane.metadata.database.tables import LEASE
 
 SEQUENCE_GAP: Final = 1_000_000_000
-"""How far sequences jump ahead. Numbers that were handed out after the snapshot live on in session tokens and in
-events that consumers have seen, so they must not be used again."""
+"""The amount by which sequences are advanced.
+
+Numbers issued after the snapshot still appear in session tokens and delivered events, so they must not be reused.
+"""
 
 _WIDE_SEQUENCES: Final = """
     SELECT sequencename FROM pg_sequences WHERE schemaname = current_schema() AND data_type = 'bigint'::regtype
@@ -53,7 +55,7 @@ def load_regional_tables(connection: Connection, files: ShardFiles, contents: Co
 
 
 def hold_unknown_shards(connection: Connection, store_numbers: Iterable[int]) -> None:
-    """Keep the orphan sweeps from removing files without a row until an operator asks for it."""
+    """Prevent the orphan sweeps from deleting files that have no database row, until an operator requests it."""
     for number in store_numbers:
         _set_cursor(connection, orphans_name(number), held_state().as_cursor())
 

@@ -54,7 +54,10 @@ def no_snapshot(paths: Sequence[object]) -> BackupFailed:
 
 
 class Recovery:
-    """The caller holds the storage lock, so the node is not running. All methods raise `BackupFailed`."""
+    """One run of `anvil recover` on this node.
+
+    The caller holds the storage lock, so the node is not running. All methods can raise `BackupFailed`.
+    """
 
     def __init__(
         self, options: Options, node_id: str, stores: Sequence[StorePath], request: Request, say: Callable[[str], None]
@@ -96,7 +99,10 @@ class Recovery:
             regional.commit()
 
     def _check_databases(self) -> str | None:
-        """Return the snapshot that an interrupted run has loaded into the global database, if any."""
+        """Check that the databases can be recovered into.
+
+        Return the snapshot that an interrupted run has loaded into the global database, if any.
+        """
         with connected(self._urls[GLOBAL_ALIAS]) as control, connected(self._urls[REGIONAL_ALIAS]) as regional:
             loaded = None
             if staging.is_under_way(regional):

@@ -23,7 +23,10 @@ from anvil_site.snapshots.recovery.procedure import Recovery, Request, no_snapsh
 def recovery_on_this_node(
     options: Options, stores: Sequence[StorePath], request: Request, say: Callable[[str], None]
 ) -> Iterator[Recovery]:
-    """Raise `StorageError` if the node is running, `BackupFailed` if there is nothing to recover from."""
+    """Lock the stores, open the databases and yield a `Recovery`.
+
+    Raises `StorageError` if the node is running, and `BackupFailed` if there is nothing to recover from.
+    """
     # In a cluster, a node without a snapshot still has shards to report, and the others wait for it.
     is_alone = options.embedded_database or options.cluster_secret is None
     if not stores or (is_alone and not finished_prefixes(LocalShardFiles(stores))):

@@ -52,7 +52,7 @@ class ReportedNode:
 
 
 def lock(connection: Connection, *, shared: bool = False) -> None:
-    """Wait for other runs until the end of the transaction. Nodes report under the shared lock, side by side."""
+    """Acquire the recovery lock until the transaction ends. Nodes report concurrently under the shared lock."""
     connection.execute("SET LOCAL lock_timeout = 0")
     connection.execute(f"SELECT pg_advisory_xact_lock{'_shared' if shared else ''}(%s)", [_LOCK])
 
@@ -103,7 +103,7 @@ def report_shards(connection: Connection, node: ReportedNode, stores: Sequence[S
 
 
 def report_snapshots(connection: Connection, node_id: str, files: ShardFiles) -> None:
-    """Replace the node's snapshot files."""
+    """Copy the node's snapshot files into the staging table, replacing those that it reported earlier."""
     connection.execute("DELETE FROM recovery_file WHERE node_id = %s", [node_id])
     for prefix, piece in sorted(files.pieces()):
         for content in files.read(prefix, piece):
@@ -111,7 +111,7 @@ def report_snapshots(connection: Connection, node_id: str, files: ShardFiles) ->
 
 
 def _shard_row(store: StorePath, shard: FoundShard) -> tuple[object, ...] | None:
-    """Return None for a file with the wrong header or length: it counts as missing."""
+    """Return the staging row for a shard file, or None if it counts as missing because of a bad header or length."""
     try:
         with store.file(shard).open("rb", buffering=0) as file:
             header, status = unpack_header(file.read(SHARD_HEADER_BYTES)), os.fstat(file.fileno())
