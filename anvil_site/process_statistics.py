@@ -1,7 +1,4 @@
-"""What Linux knows of the node's processes: memory and CPU time of the supervisor and its children, from /proc.
-
-Must not know metrics or who asks.
-"""
+"""Reads the memory usage and CPU time of the supervisor and its children from /proc."""
 
 from __future__ import annotations
 
@@ -17,7 +14,7 @@ _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 
 @dataclass(frozen=True, slots=True)
 class ProcessStatistics:
-    """One process, or the database server with all its backends (memory they share is counted once)."""
+    """The resource usage of a process, or of the database server and its backends (shared memory counts once)."""
 
     name: str
     resident_bytes: int
@@ -25,7 +22,7 @@ class ProcessStatistics:
 
 
 def node_processes(supervisor_pid: int) -> Iterator[ProcessStatistics]:
-    """The supervisor, its workers and steward by their names, and `postgres` and `mirrors` where it runs them."""
+    """Yield statistics for the supervisor, each worker, the steward and, if present, `postgres` and `mirrors`."""
     own = _read(supervisor_pid)
     if own is not None:
         yield ProcessStatistics("supervisor", own.resident_bytes, own.cpu_seconds)
@@ -51,7 +48,7 @@ def node_processes(supervisor_pid: int) -> Iterator[ProcessStatistics]:
 
 
 def age_seconds(pid: int) -> float:
-    """How long the process has been running; 0 where it is gone."""
+    """Return how long the process has been running, or 0 if it no longer exists."""
     try:
         fields = _stat_fields(pid)
     except OSError:
@@ -92,7 +89,7 @@ def _read(pid: int) -> _Process | None:
 
 
 def _stat_fields(pid: int) -> list[str]:
-    """Fields of /proc/PID/stat after the name, which may hold spaces: index 0 is field 3, the state."""
+    """Return the fields of /proc/PID/stat after the name, which may contain spaces. Index 0 is field 3, the state."""
     return Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
 
 

@@ -1,6 +1,6 @@
-"""How this Python was built. Without optimizations, small requests take a quarter more processor time.
+"""Detects how the Python interpreter was built. Without optimizations, small requests use 25% more CPU time.
 
-`python -m anvil_site.python_build` exits with 0 where `make` prefers the interpreter for `.venv`.
+`python -m anvil_site.python_build` exits with 0 if `make` should prefer this interpreter for `.venv`.
 """
 
 from __future__ import annotations
@@ -12,12 +12,18 @@ from pathlib import Path
 
 
 def is_optimized() -> bool:
-    """Distributions optimize theirs, and Debian's build options do not say so."""
+    """Return whether the interpreter was built with optimizations.
+
+    A distribution's interpreter is assumed to be optimized, because Debian's build options do not show it.
+    """
     return "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "") or sys.base_prefix == "/usr"
 
 
 def builds_environments() -> bool:
-    """With pip, and with the headers for the native part of reads, which saves more than optimizations do."""
+    """Return whether the interpreter has venv, pip and the C headers.
+
+    The headers are needed for the native read extension, which saves more time than an optimized build does.
+    """
     headers = Path(sysconfig.get_path("include"), "Python.h")
     return all(map(find_spec, ("venv", "ensurepip"))) and headers.exists()
 

@@ -1,4 +1,4 @@
-"""The console's cache in Redis; while Redis does not answer, each worker caches for itself."""
+"""A Redis cache backend for the console that falls back to a per-worker cache while Redis is unavailable."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from django.core.cache.backends.locmem import LocMemCache
 logger = logging.getLogger(__name__)
 
 TIMEOUT_SECONDS = 1.0
-"""To connect and for an answer: a sign-in waits for it."""
+"""The connection and response timeout. It is short because sign-ins wait for the cache."""
 
 
 class RedisCache(backend.RedisCache):
-    """What was cached in one of the two places is not looked for in the other."""
+    """A Redis cache with an in-memory fallback. Entries stored in one of the two are not looked up in the other."""
 
     _is_away = False
-    """Of the process: Django makes an object of this class for each thread."""
+    """Whether Redis is unavailable. This is a class attribute because Django creates one instance per thread."""
 
     def __init__(self, server: str, params: dict[str, Any]) -> None:
         options = {"socket_timeout": TIMEOUT_SECONDS, "socket_connect_timeout": TIMEOUT_SECONDS, **params["OPTIONS"]}

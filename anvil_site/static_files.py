@@ -1,6 +1,6 @@
-"""The console's static files as a bare ASGI application, straight from the installed packages (whitenoise).
+"""Serves the console's static files directly from the installed packages, using WhiteNoise.
 
-Knows files and HTTP caching, not Django's request cycle: a style sheet must not cost a middleware chain.
+It is a bare ASGI application with HTTP caching, so that static files bypass Django's middleware.
 """
 
 from __future__ import annotations
@@ -22,7 +22,10 @@ Receive = Callable[[], Awaitable[Message]]
 
 
 class StaticFiles:
-    """Finds every static file once, at construction. `serves(path)` says whether a path is one."""
+    """An ASGI application for static files, which it indexes once at construction.
+
+    `serves(path)` returns whether a path is under the static URL prefix.
+    """
 
     def __init__(self) -> None:
         self.prefix = settings.STATIC_URL

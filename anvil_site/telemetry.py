@@ -1,7 +1,8 @@
-"""`/metrics`: the counts of all processes of the node, added up, and what is looked up when somebody asks.
+"""Renders `/metrics` from the counters of all the node's processes and from values read at scrape time.
 
-Every process writes its metrics to files below one directory (prometheus_client's multiprocess mode, chosen by an
-environment variable before that library is first imported); whichever worker is asked reads them all, in a thread.
+Every process writes its metrics to files in one directory. This is prometheus_client's multiprocess mode, which an
+environment variable must select before the library is first imported. The worker that receives the request reads all
+files in a thread.
 """
 
 from __future__ import annotations
@@ -28,13 +29,16 @@ CONTENT_TYPE = b"text/plain; version=0.0.4; charset=utf-8"
 _RENDER_AGAIN_AFTER_SECONDS = 0.5
 
 Members = Callable[[], Mapping[str, int]]
-"""How many of the cluster are in each state."""
+"""A function that returns the number of cluster members in each state."""
 Database = Callable[[], DatabaseStatus | None]
 """Returns the status of the embedded database, or None if the node has none."""
 
 
 class NodeMetric(NamedTuple):
-    """As `dataplane.metrics.Definition`, which must not be imported before the library's mode is chosen."""
+    """The definition of a node-level metric.
+
+    It mirrors `dataplane.metrics.Definition`, which must not be imported before multiprocess mode is selected.
+    """
 
     name: str
     kind: str
@@ -92,28 +96,31 @@ NODE_METRICS = (
         "Problems of the embedded database and its mirrors; `anvil cluster status` lists them.",
     ),
 )
-"""What `NodeCollector` reads; what is counted stands in `dataplane/metrics.py`."""
+"""The metrics that `NodeCollector` reads at scrape time. The others are defined in `dataplane/metrics.py`."""
 
 
 def prepare_directory(directory: Path) -> None:
-    """Empties it: counts start at zero with the node. Called once, by the supervisor, before any child runs."""
+    """Empty the metrics directory so that counters start at zero.
+
+    The supervisor calls this before starting children.
+    """
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(mode=0o700, parents=True)
 
 
 def forget_process(pid: int, directory: Path) -> None:
-    """Gauges of a dead process no longer count; its counters do, for they happened."""
+    """Delete the live gauges of a process that has exited. Its counters remain part of the totals."""
     for path in directory.glob(f"gauge_live*_{pid}.db"):
         path.unlink(missing_ok=True)
 
 
 class Exposition:
-    """Renders the page; several askers at once, or in quick succession, share one rendering."""
+    """The renderer of the metrics page. Concurrent or closely spaced requests share one rendering."""
 
     def __init__(
         self, *, region: str, supervisor_pid: int, directory: Path, members: Members, database: Database
     ) -> None:
-        """`directory`: what the supervisor prepared."""
+        """Register the collectors. `directory` is the metrics directory that the supervisor prepared."""
         # Imported here: the library decides at its import whether this process writes files.
         from prometheus_client import CollectorRegistry  # noqa: PLC0415
         from prometheus_client.core import REGISTRY  # noqa: PLC0415
@@ -151,7 +158,7 @@ _BY_NAME = {metric.name: metric for metric in NODE_METRICS}
 
 
 class NodeCollector:
-    """Read at each scrape, not counted: build, uptime, processes, members, what the buckets hold, mirrors."""
+    """A collector that reads build, uptime, process, membership, bucket usage and mirror metrics at each scrape."""
 
     def __init__(
         self, *, region: str, supervisor_pid: int, directory: Path, members: Members, database: Database

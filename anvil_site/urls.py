@@ -1,4 +1,4 @@
-"""The control listener's URLs: the admin, and whatever the control app mounts."""
+"""The URL configuration of the admin listener: the console and the REST API."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""Bytes and versions by bucket and tenant: a table the steward writes whole, and `/metrics` shows as it is.
+"""The table of bytes and versions per bucket and tenant, which the steward writes and `/metrics` exposes.
 
-No gauges of the metrics library: in several processes it never forgets a label that was used once, so deleted
-buckets would stay. Names beyond the largest are summed up as `OTHERS`, so the table cannot grow with their number.
-Must not know where the figures come from.
+Ordinary gauges are unsuitable because the metrics library never drops a label in multiprocess mode, so deleted buckets
+would remain. All but the largest buckets and tenants are aggregated as `OTHERS`, which bounds the table's size.
 """
 
 from __future__ import annotations
@@ -16,12 +15,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 MAX_BUCKETS = 1000
-"""Shown by name, the largest by their bytes."""
+"""The maximum number of buckets reported by name. The largest by bytes are chosen."""
 MAX_TENANTS = 1000
 OTHERS = "(others)"
-"""No name: names have no parentheses."""
+"""The label for aggregated buckets or tenants. Real names cannot contain parentheses."""
 STALE_AFTER_SECONDS = 300.0
-"""An older table is not shown: whoever wrote it does so no more."""
+"""The age after which the table is ignored, because its writer has evidently stopped."""
 
 _FILE_NAME = "usage.json"
 
@@ -39,7 +38,7 @@ class TenantFigures(NamedTuple):
 
 
 class UsageTable(NamedTuple):
-    """The buckets' bytes sum up to the tenants'."""
+    """Usage per bucket and per tenant. Both lists add up to the same number of bytes."""
 
     buckets: list[BucketFigures]
     tenants: list[TenantFigures]
@@ -49,7 +48,7 @@ NO_USAGE = UsageTable([], [])
 
 
 class UsageSummary:
-    """Takes any number of buckets one by one and keeps a bounded number, and the sums of each tenant."""
+    """An accumulator that retains a bounded number of the largest buckets, and the total of each tenant."""
 
     def __init__(self, *, max_buckets: int = MAX_BUCKETS, max_tenants: int = MAX_TENANTS) -> None:
         self._max_buckets = max_buckets
@@ -85,14 +84,14 @@ def _add(sums: defaultdict[str, tuple[int, int]], tenant: str, size: int, versio
 
 
 def write_table(directory: Path, table: UsageTable) -> None:
-    """Whoever reads meanwhile sees the old or the new table. One process of a node writes."""
+    """Replace the table file atomically. Only one process per node may write it."""
     fresh = directory / f".{_FILE_NAME}"
     fresh.write_text(json.dumps(table), encoding="utf-8")
     fresh.replace(directory / _FILE_NAME)
 
 
 def read_table(directory: Path) -> UsageTable:
-    """`NO_USAGE` where none was written yet, or not for long."""
+    """Return the stored table, or `NO_USAGE` if it is missing or stale."""
     try:
         with (directory / _FILE_NAME).open(encoding="utf-8") as file:
             if time.time() - os.fstat(file.fileno()).st_mtime > STALE_AFTER_SECONDS:
