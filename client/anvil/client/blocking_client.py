@@ -1,4 +1,4 @@
-"""The client that blocks. `async_client` has the same methods for asyncio."""
+"""The blocking client. `async_client` provides the same methods for asyncio."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from anvil.client.values import AccessToken, BucketInfo, Change, Deleted, Fetche
 
 
 class Client(Searching):
-    """A connection to a store, made with the first call. For as many threads as you like."""
+    """A blocking client for an Anvil store. It connects on the first call and can be shared between threads."""
 
     def __init__(
         self,
@@ -37,13 +37,13 @@ class Client(Searching):
         ca_file: str | os.PathLike[str] | None = None,
         timeout: float = 30.0,
     ) -> None:
-        """Without arguments: AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of the environment.
+        """Create a client. By default it uses AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 
-        `client_id`, `client_secret`: an app's, which are also its S3 keys; with `session_token` those of STS.
-        `token`: in their place, from `access_token`.
-        `scopes`: as in `access_token`. This client may do no more than they say, and sends tokens, not the secret.
-        `ca_file`: certificates to trust instead of the system's, for https.
-        `timeout`: seconds for a call with all its retries; of a transfer, seconds without progress.
+        `client_id`, `client_secret`: an app's credential (its S3 keys), or STS credentials with `session_token`.
+        `token`: a token from `access_token`, used instead of a credential.
+        `scopes`: restricts the client as in `access_token`. Calls then carry tokens instead of the secret.
+        `ca_file`: the certificates to trust for HTTPS instead of the system's.
+        `timeout`: the limit in seconds for a call including its retries, or for a transfer without progress.
         """
         access = find_access(
             endpoint, client_id, client_secret, session_token=session_token, token=token, environ=os.environ
@@ -52,34 +52,36 @@ class Client(Searching):
         self._session = Session(transport, BlockingWaits(), timeout)
 
     def bucket(self, name: str) -> Bucket:
-        """Asks nothing of the store."""
+        """Return a handle for the named bucket without sending a request."""
         return Bucket(self._session, name)
 
     def create_bucket(self, name: str, *, versioning: bool = False, exist_ok: bool = False) -> Bucket:
-        """Raises `AlreadyExists`; with `exist_ok` only where the bucket is another tenant's.
+        """Create a bucket and return its handle. Raises `AlreadyExists` if the name is taken.
 
-        `versioning`: keep overwritten and deleted objects.
+        `versioning`: retain overwritten and deleted objects.
+        `exist_ok`: accept an existing bucket, unless it belongs to another tenant.
         """
         completed(buckets.create(self._session, name, versioning, exist_ok))
         return self.bucket(name)
 
     def buckets(self, prefix: str = "") -> Iterator[BucketInfo]:
-        """Those that the app may use, by name."""
+        """Iterate over the buckets that the app may use, sorted by name."""
         return iterated(buckets.list_all(self._session, prefix))
 
     def delete_bucket(self, name: str) -> None:
-        """Raises `PreconditionFailed` where it is not empty."""
+        """Delete a bucket. Raises `PreconditionFailed` if it is not empty."""
         completed(buckets.delete(self._session, name))
 
     def access_token(self, scopes: Sequence[str] = ()) -> AccessToken:
-        """For a program that shall do less, for an hour at most.
+        """Return a token that gives another program restricted access for up to an hour.
 
-        `scopes`: `action|resource`, as in `object:read|photos/2026/*`. None: all that the app may.
+        `scopes`: entries of the form `action|resource`, such as `object:read|photos/2026/*`. By default the token has
+        all of the app's grants.
         """
         return completed(buckets.access_token(self._session, scopes))
 
     def close(self) -> None:
-        """Ends what is still going on."""
+        """Close the client and cancel any calls in progress."""
         completed(self._session.close())
 
     def __enter__(self) -> Self:
@@ -92,7 +94,7 @@ class Client(Searching):
 
 
 class Bucket(Coordination, Streams):
-    """A bucket's objects. Made by `bucket` of the client."""
+    """A handle for working with the objects in a bucket. The client's `bucket` method returns one."""
 
     def __init__(self, session: Session, name: str) -> None:
         self._session = session
@@ -102,7 +104,7 @@ class Bucket(Coordination, Streams):
         return f"{type(self).__name__}({self.name!r})"
 
     def info(self) -> BucketInfo:
-        """Raises `NotFound`."""
+        """Return the bucket's properties. Raises `NotFound` if it does not exist."""
         return completed(buckets.info(self._session, self.name))
 
     def put(
@@ -128,18 +130,17 @@ class Bucket(Coordination, Streams):
         progress: Progress | None = None,
         checkpoint: str | os.PathLike[str] | None = None,
     ) -> Written:
-        """Stores an object. Others see it whole, once this returns, or not at all.
+        """Store an object atomically. It is visible to other clients once this returns.
 
-        `body`: bytes, a `Path`, a binary file, or an iterable of bytes. What can be read again is sent again after a
-        lost connection.
-        `if_...`: raises `PreconditionFailed`, and changes nothing, unless there is no such object (`if_absent`), or the
-        one that is there has this ETag, version id or at least these metadata.
-        `lease`: raises `LeaseLost`, and changes nothing, unless this lease of the bucket is still held.
-        `idempotency_key`: up to 64 characters. Puts with the same one happen once within a day, also after a restart.
-        `sha256`: the 32 bytes of the digest; data with another one is refused.
-        `progress`: called with the bytes sent and the size, or None where only the end will tell.
-        `checkpoint`: a file to remember the parts of a large body in. Where this put fails, or its process ends, the
-        same put with the same file sends only what is missing.
+        `body`: bytes, a `Path`, a binary file or an iterable of bytes. Rewindable bodies survive a lost connection.
+        `if_...`: raises `PreconditionFailed` and changes nothing unless the object does not exist (`if_absent`), or has
+        this ETag, this version ID or at least this metadata.
+        `lease`: raises `LeaseLost` and changes nothing unless this lease in the bucket is still held.
+        `idempotency_key`: up to 64 characters. Puts with the same key apply once within a day, even across restarts.
+        `sha256`: the expected 32-byte digest. Data that does not match is rejected.
+        `progress`: called with the number of bytes sent and the total size, or None if the size is unknown.
+        `checkpoint`: a file that records the uploaded parts of a large body. After a failure or a crash, the same put
+        with the same file sends only the missing parts.
         """
         header = requests.put_header(
             self.name,
@@ -172,11 +173,11 @@ class Bucket(Coordination, Streams):
         if_etag: str = "",
         progress: Progress | None = None,
     ) -> ObjectReader:
-        """Opens an object, or a part of it, for reading. Raises `NotFound`.
+        """Open an object, or a range of it, for reading. Raises `NotFound` if it does not exist.
 
-        `offset`: negative for so many bytes from the end. `length`: by default up to the end.
-        `if_etag`: raises `PreconditionFailed` where the object has another one.
-        `progress`: called with the bytes received and how many there will be.
+        `offset`, `length`: the range to read, by default to the end. A negative offset counts from the end.
+        `if_etag`: raises `PreconditionFailed` if the object has a different ETag.
+        `progress`: called with the number of bytes received and the expected total.
         """
         request = requests.get_request(
             self.name, key, offset=offset, length=length, version_id=version_id, if_etag=if_etag
@@ -184,19 +185,19 @@ class Bucket(Coordination, Streams):
         return ObjectReader(completed(read.open_object(self._session, request, progress)))
 
     def get_many(self, keys: Iterable[str]) -> Iterator[Fetched]:
-        """Many objects of up to 1 MiB, in the order of `keys`, a thousand in one request."""
+        """Fetch objects of up to 1 MiB each, in the order of `keys`, in batches of 1,000 per request."""
         return iterated(objects.get_many(self._session, self.name, keys))
 
     def head(self, key: str, *, version_id: str = "") -> ObjectInfo:
-        """Raises `NotFound`."""
+        """Return an object's metadata. Raises `NotFound` if it does not exist."""
         return completed(objects.head(self._session, self.name, key, version_id))
 
     def list(self, prefix: str = "", *, start_after: str = "") -> Iterator[ObjectInfo]:
-        """Every object whose key begins so, in the order of the keys' UTF-8 bytes."""
+        """Iterate over the objects whose keys start with `prefix`, in UTF-8 byte order."""
         return iterated(objects.list_all(self._session, self.name, prefix, start_after))
 
     def list_folder(self, prefix: str = "", *, delimiter: str = "/") -> Iterator[ObjectInfo | Folder]:
-        """The same, with all that has another delimiter behind the prefix as one `Folder`."""
+        """List one level below `prefix`. Keys with a further delimiter are grouped into `Folder` entries."""
         return iterated(objects.list_folder(self._session, self.name, prefix, delimiter))
 
     def copy(
@@ -212,7 +213,7 @@ class Bucket(Coordination, Streams):
         lease: Lease | None = None,
         storage_class: str = "",
     ) -> Written:
-        """Copies an object into this bucket, by default from this bucket, with its headers and metadata."""
+        """Copy an object into this bucket with its headers and metadata. The source bucket defaults to this one."""
         source = (source_bucket or self.name, source_key, source_version_id)
         request = requests.copy_request(
             source,
@@ -227,9 +228,9 @@ class Bucket(Coordination, Streams):
         return completed(objects.copy(self._session, request))
 
     def link(self, key: str, target_key: str, *, target_version_id: str = "", if_absent: bool = False) -> None:
-        """Makes `key` an object that points to another one of this bucket: reading it reads that one.
+        """Create a link at `key` to another object in this bucket. Reading the link returns the target.
 
-        `target_version_id`: always this version, whatever is written later.
+        `target_version_id`: pins the link to this version, regardless of later writes.
         """
         request = requests.link_request(
             self.name, key, target_key, target_version_id=target_version_id, if_absent=if_absent
@@ -245,12 +246,12 @@ class Bucket(Coordination, Streams):
         if_metadata: Mapping[str, str] | None = None,
         lease: Lease | None = None,
     ) -> Deleted:
-        """Succeeds where there is nothing to delete. Where the bucket keeps versions, only `version_id` frees space."""
+        """Delete an object, if it exists. In a versioned bucket, only deleting a `version_id` frees space."""
         request = requests.delete_request(self.name, key, version_id, if_etag, if_metadata, lease)
         return completed(objects.delete(self._session, request))
 
     def delete_many(self, keys: Iterable[str]) -> Mapping[str, AnvilError]:
-        """A thousand in one request. Returns those that were not deleted, with the reason of each."""
+        """Delete objects in batches of 1,000 per request. Return the error for each key that was not deleted."""
         return completed(objects.delete_many(self._session, self.name, keys))
 
     def watch(
@@ -262,33 +263,33 @@ class Bucket(Coordination, Streams):
         after: str = "",
         initial: bool = False,
     ) -> Watch:
-        """The changes as they happen, each at least once and those of one key in order, without end.
+        """Return an endless iterator over changes. Each is delivered at least once, and in order for each key.
 
-        `suffix`, `events`: only keys that end so, and only such events, as in `s3:ObjectCreated:*`.
-        `after`: the token of a change, or of a watch, to go on behind. By default the watch begins now.
-        `initial`: first an `existing` for each object that there is.
+        `suffix`, `events`: filter by key suffix and by event type, such as `s3:ObjectCreated:*`.
+        `after`: the token of a change or a watch to resume after. By default the watch starts now.
+        `initial`: start with an `existing` event for each current object.
         """
         request = requests.watch_request(self.name, prefix, suffix=suffix, events=events, after=after, initial=initial)
         return Watch(Watching(self._session, request))
 
 
 class ObjectReader:
-    """An object that is being received. Can be iterated, for chunks of bytes; close it where you leave the rest."""
+    """A streaming download. Iterate over it for chunks of bytes, and close it if you do not read to the end."""
 
     def __init__(self, reading: read.Reading) -> None:
         self._reading = reading
         self.info = reading.info
 
     def read(self, size: int | None = -1) -> bytes:
-        """So many bytes, fewer only at the end; by default all that are left."""
+        """Return `size` bytes, or fewer at the end. By default, return all remaining bytes."""
         return completed(self._reading.read(size))
 
     def save(self, path: str | os.PathLike[str]) -> None:
-        """Into a file, which is there once it is complete."""
+        """Save the remaining content to a file, which appears only when it is complete."""
         completed(self._reading.save(path))
 
     def close(self) -> None:
-        """Stops the transfer."""
+        """Cancel the download."""
         completed(self._reading.close())
 
     def __iter__(self) -> Self:
@@ -309,18 +310,18 @@ class ObjectReader:
 
 
 class Watch:
-    """An iterator over changes. Connects again by itself, for as long as it takes."""
+    """An iterator over a bucket's changes. It reconnects automatically and retries indefinitely."""
 
     def __init__(self, watching: Watching) -> None:
         self._watching = watching
 
     @property
     def token(self) -> str:
-        """To go on behind later. Newer than the last change, where nothing has happened since."""
+        """The token from which a later watch can resume. It also advances while there are no changes."""
         return self._watching.token
 
     def close(self) -> None:
-        """Ends the iteration."""
+        """Stop watching and end the iteration."""
         completed(self._watching.close())
 
     def __iter__(self) -> Self:

@@ -1,6 +1,6 @@
-"""What programs need that work on a bucket together: leases, and documents that all of them change.
+"""Leases and atomically updated documents, for coordinating programs that share a bucket.
 
-The methods are those of `Bucket` and `AsyncBucket`.
+These classes are mixins of `Bucket` and `AsyncBucket`.
 """
 
 from __future__ import annotations
@@ -18,33 +18,34 @@ class Coordination:
     name: str
 
     def acquire_lease(self, name: str, *, ttl: float = 30.0, owner: str = "") -> Lease:
-        """For one worker of many. Raises `LeaseHeld` while another one has it.
+        """Acquire an exclusive lease. Raises `LeaseHeld` if another client holds it.
 
-        `name`: like a key. Who may write the object of this name may hold the lease.
-        `ttl`: seconds, 1 to 3,600. Renew it after a third of them.
-        `owner`: for people; by default this host and process.
+        `name`: has the form of a key. Holding the lease requires permission to write the object with this name.
+        `ttl`: the duration in seconds, from 1 to 3,600. Renew the lease after a third of it.
+        `owner`: a human-readable label, by default the host name and process ID.
         """
         return completed(leases.acquire(self._session, self.name, name, ttl, owner))
 
     def renew_lease(self, lease: Lease, *, ttl: float = 30.0) -> Lease:
-        """For so many seconds from now on. Raises `LeaseLost`: stop the work then."""
+        """Extend a lease to `ttl` seconds from now. If this raises `LeaseLost`, stop the work that it protects."""
         return completed(leases.renew(self._session, self.name, lease, ttl))
 
     def release_lease(self, lease: Lease) -> None:
-        """Lets the next one have it at once. Succeeds where it is over already."""
+        """Release a lease so that another client can acquire it immediately. Succeeds if it has already ended."""
         completed(leases.release(self._session, self.name, lease))
 
     def leases(self, prefix: str = "") -> Iterator[Lease]:
-        """Those that are held now, by name."""
+        """Iterate over the leases that are currently held, sorted by name."""
         return iterated(leases.list_all(self._session, self.name, prefix))
 
     def update_manifest(
         self, key: str, change: Update, *, content_type: str = "", lease: Lease | None = None
     ) -> Written:
-        """Changes a document of up to 1 MiB, so that no change of others is lost.
+        """Update a document of up to 1 MiB without losing concurrent updates.
 
-        `change`: gets the content, or None where there is no such object, and returns the new one. Called again with
-        what is there then, where somebody else was faster. Headers and metadata stay, tags do not.
+        `change`: receives the content, or None if the object does not exist, and returns the new content. After a
+        concurrent write it is called again with the latest content. Headers and metadata are preserved, but tags are
+        not.
         `lease`: as in `put`.
         """
         updating = manifests.update(self._session, self.name, key, change, content_type=content_type, lease=lease)
@@ -56,33 +57,34 @@ class AsyncCoordination:
     name: str
 
     async def acquire_lease(self, name: str, *, ttl: float = 30.0, owner: str = "") -> Lease:
-        """For one worker of many. Raises `LeaseHeld` while another one has it.
+        """Acquire an exclusive lease. Raises `LeaseHeld` if another client holds it.
 
-        `name`: like a key. Who may write the object of this name may hold the lease.
-        `ttl`: seconds, 1 to 3,600. Renew it after a third of them.
-        `owner`: for people; by default this host and process.
+        `name`: has the form of a key. Holding the lease requires permission to write the object with this name.
+        `ttl`: the duration in seconds, from 1 to 3,600. Renew the lease after a third of it.
+        `owner`: a human-readable label, by default the host name and process ID.
         """
         return await leases.acquire(self._session, self.name, name, ttl, owner)
 
     async def renew_lease(self, lease: Lease, *, ttl: float = 30.0) -> Lease:
-        """For so many seconds from now on. Raises `LeaseLost`: stop the work then."""
+        """Extend a lease to `ttl` seconds from now. If this raises `LeaseLost`, stop the work that it protects."""
         return await leases.renew(self._session, self.name, lease, ttl)
 
     async def release_lease(self, lease: Lease) -> None:
-        """Lets the next one have it at once. Succeeds where it is over already."""
+        """Release a lease so that another client can acquire it immediately. Succeeds if it has already ended."""
         await leases.release(self._session, self.name, lease)
 
     def leases(self, prefix: str = "") -> AsyncIterator[Lease]:
-        """Those that are held now, by name."""
+        """Iterate over the leases that are currently held, sorted by name."""
         return leases.list_all(self._session, self.name, prefix)
 
     async def update_manifest(
         self, key: str, change: AsyncUpdate, *, content_type: str = "", lease: Lease | None = None
     ) -> Written:
-        """Changes a document of up to 1 MiB, so that no change of others is lost.
+        """Update a document of up to 1 MiB without losing concurrent updates.
 
-        `change`: gets the content, or None where there is no such object, and returns the new one. Called again with
-        what is there then, where somebody else was faster. Headers and metadata stay, tags do not.
+        `change`: receives the content, or None if the object does not exist, and returns the new content. After a
+        concurrent write it is called again with the latest content. Headers and metadata are preserved, but tags are
+        not.
         `lease`: as in `put`.
         """
         updating = manifests.update(self._session, self.name, key, change, content_type=content_type, lease=lease)

@@ -1,4 +1,4 @@
-"""What a call can fail with: one class for each gRPC status, so that programs catch what they can act on."""
+"""The client's exceptions. There is one class per gRPC status, so that programs can catch the errors they handle."""
 
 from __future__ import annotations
 
@@ -6,20 +6,20 @@ from collections.abc import Mapping
 
 
 class AnvilError(Exception):
-    """Base of all errors that the store answers with, or that reaching it failed with."""
+    """The base class for errors returned by the store and for connection failures."""
 
     def __init__(self, message: str, *, reason: str = "", request_id: str = "") -> None:
         super().__init__(message)
         self.reason = reason
-        """The error's name in the store, for programs: `NoSuchKey`, `BucketNotEmpty`. Empty where none answered."""
+        """The store's error code, such as `NoSuchKey` or `BucketNotEmpty`. It is empty if there was no response."""
         self.request_id = request_id
-        """Under which the node's log has the request."""
+        """The ID that identifies the request in the node's log."""
         self.safe_to_repeat = False
-        """The store did nothing and may do it later: the call can be made again, whatever it was."""
+        """Whether the failure is temporary and the call had no effect, so that any operation can be retried."""
 
     @property
     def temporary(self) -> bool:
-        """Whether the same call may succeed later. Unless `safe_to_repeat`, it may also have succeeded unheard."""
+        """Whether a retry may succeed. Unless `safe_to_repeat` is true, the call may already have taken effect."""
         return self.safe_to_repeat or isinstance(self, Unavailable | Aborted)
 
     def __str__(self) -> str:
@@ -36,11 +36,11 @@ class AlreadyExists(AnvilError):
 
 
 class PreconditionFailed(AnvilError):
-    """A condition does not hold, or the state does not allow this: the object is another one, the bucket not empty."""
+    """A condition failed or the current state forbids the operation, such as deleting a bucket that is not empty."""
 
 
 class LeaseHeld(PreconditionFailed):
-    """Somebody else has the lease."""
+    """Another client holds the lease."""
 
 
 class LeaseLost(PreconditionFailed):
@@ -48,7 +48,7 @@ class LeaseLost(PreconditionFailed):
 
 
 class StreamSealed(PreconditionFailed):
-    """The append stream has become an object: read that one."""
+    """The append stream has been sealed and must now be read as an object."""
 
 
 class DeclarationNeeded(PreconditionFailed):
@@ -60,7 +60,7 @@ class ConfirmationNeeded(DeclarationNeeded):
 
 
 class PermissionDenied(AnvilError):
-    """The app may not do this."""
+    """The app lacks permission for the operation."""
 
 
 class Unauthenticated(AnvilError):
@@ -68,33 +68,33 @@ class Unauthenticated(AnvilError):
 
 
 class InvalidArgument(AnvilError):
-    """The request itself is wrong."""
+    """The request is invalid."""
 
 
 class OutOfRange(AnvilError):
-    """The range begins behind the object's end."""
+    """The requested range starts past the end of the object."""
 
 
 class WatchExpired(OutOfRange):
-    """The changes behind this token are no longer kept. List the objects again, or go on from `oldest_token`."""
+    """The changes after this token are no longer retained. List the objects again, or resume from `oldest_token`."""
 
     oldest_token = ""
 
 
 class LimitExceeded(AnvilError):
-    """A quota, a rate limit or a full store. Overload is retried before this is raised."""
+    """A quota or rate limit was exceeded, or the store is full. Overload is retried before this is raised."""
 
 
 class Aborted(AnvilError):
-    """Another operation on the same thing was faster."""
+    """The operation conflicted with a concurrent operation on the same resource."""
 
 
 class Unavailable(AnvilError):
-    """The store cannot be reached or cannot answer now. Raised after retries, or where they would not be safe."""
+    """The store is unreachable or temporarily unavailable. Raised after retries, or if retrying is unsafe."""
 
 
 class TimedOut(AnvilError):
-    """No answer, or no progress, within `timeout`."""
+    """There was no response or no progress within `timeout`."""
 
 
 class DataLoss(AnvilError):
@@ -102,7 +102,7 @@ class DataLoss(AnvilError):
 
 
 class Unsupported(AnvilError):
-    """The node does not know this operation: it is of an older version, or the address is not Anvil's."""
+    """The server does not support the operation, because it runs an older version or is not an Anvil node."""
 
 
 _KINDS: Mapping[str, type[AnvilError]] = {
@@ -141,13 +141,13 @@ _KINDS_OF_FAILURES: Mapping[str, type[AnvilError]] = {
 }
 _REASON, _REQUEST_ID, _OLDEST_TOKEN = "anvil-error", "x-request-id", "anvil-oldest-token"
 _REFUSED_FIRST = frozenset(("Overloaded", "OperationAborted"))
-"""Reasons of refusals that come before anything is done."""
+"""The error codes with which the server rejects a request before it has any effect."""
 _NOT_CONNECTED = "failed to connect to all addresses"
-"""gRPC's own words; there is no status for it."""
+"""gRPC's message for a failure to connect, which has no status code of its own."""
 
 
 def error_of_status(status: str, message: str, trailers: Mapping[str, str], request_id: str = "") -> AnvilError:
-    """`status`: the name of a gRPC status. `request_id`: the one that was sent, should none have come back."""
+    """Return the exception for a gRPC status name. `request_id` is used if the trailers do not contain one."""
     reason = trailers.get(_REASON, "")
     kind = _KINDS_OF_REASONS.get(reason) or _KINDS.get(status, AnvilError)
     error = kind(message or status, reason=reason, request_id=trailers.get(_REQUEST_ID) or request_id)
@@ -158,5 +158,5 @@ def error_of_status(status: str, message: str, trailers: Mapping[str, str], requ
 
 
 def error_of_failure(reason: str, message: str) -> AnvilError:
-    """Of one object among many: there the store names the reason and no status."""
+    """Return the exception for one failed object in a batch, which has an error code but no gRPC status."""
     return _KINDS_OF_FAILURES.get(reason, AnvilError)(message, reason=reason)

@@ -1,6 +1,6 @@
-"""Append streams: many programs add records to one object, which others read at the same time.
+"""Append streams, to which many clients can add records while others read them.
 
-The methods are those of `Bucket` and `AsyncBucket`.
+These classes are mixins of `Bucket` and `AsyncBucket`.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ class Streams:
     name: str
 
     def append(self, stream: str, data: bytes, *, idempotency_key: str = "", lease: Lease | None = None) -> int:
-        """Adds a record, 1 byte to 1 MiB, and returns its offset. Stored for good once this returns.
+        """Append a record of 1 byte to 1 MiB and return its offset. The record is durable once this returns.
 
-        `stream`: the key that the object will have once it is sealed.
+        `stream`: the key that the object will have once the stream is sealed.
         `idempotency_key`, `lease`: as in `put`.
         """
         return completed(
@@ -27,15 +27,15 @@ class Streams:
         )
 
     def records(self, stream: str, *, offset: int = 0, follow: bool = False) -> Iterator[Record]:
-        """Those that begin at `offset` or later, in order.
+        """Iterate in order over the records that start at `offset` or later.
 
-        `follow`: then wait for more, until the stream is sealed. What was sealed before is read by `get`, with the same
-        offsets.
+        `follow`: wait for new records until the stream is sealed. Use `get`, with the same offsets, to read a stream
+        that is already sealed.
         """
         return iterated(streams.records(self._session, self.name, stream, offset, follow))
 
     def seal(self, stream: str, *, content_type: str = "", metadata: Mapping[str, str] | None = None) -> Written:
-        """Makes one ordinary object of all records. Later appends raise `StreamSealed`."""
+        """Convert the stream into an ordinary object that contains all records. Later appends raise `StreamSealed`."""
         return completed(streams.seal(self._session, self.name, stream, content_type, metadata))
 
 
@@ -44,9 +44,9 @@ class AsyncStreams:
     name: str
 
     async def append(self, stream: str, data: bytes, *, idempotency_key: str = "", lease: Lease | None = None) -> int:
-        """Adds a record, 1 byte to 1 MiB, and returns its offset. Stored for good once this returns.
+        """Append a record of 1 byte to 1 MiB and return its offset. The record is durable once this returns.
 
-        `stream`: the key that the object will have once it is sealed.
+        `stream`: the key that the object will have once the stream is sealed.
         `idempotency_key`, `lease`: as in `put`.
         """
         return await streams.append(
@@ -54,13 +54,13 @@ class AsyncStreams:
         )
 
     def records(self, stream: str, *, offset: int = 0, follow: bool = False) -> AsyncIterator[Record]:
-        """Those that begin at `offset` or later, in order.
+        """Iterate in order over the records that start at `offset` or later.
 
-        `follow`: then wait for more, until the stream is sealed. What was sealed before is read by `get`, with the same
-        offsets.
+        `follow`: wait for new records until the stream is sealed. Use `get`, with the same offsets, to read a stream
+        that is already sealed.
         """
         return streams.records(self._session, self.name, stream, offset, follow)
 
     async def seal(self, stream: str, *, content_type: str = "", metadata: Mapping[str, str] | None = None) -> Written:
-        """Makes one ordinary object of all records. Later appends raise `StreamSealed`."""
+        """Convert the stream into an ordinary object that contains all records. Later appends raise `StreamSealed`."""
         return await streams.seal(self._session, self.name, stream, content_type, metadata)

@@ -1,4 +1,4 @@
-"""What calls return. Plain values: they compare, print and pickle."""
+"""The value types that the client returns. They can be compared, printed and pickled."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class BucketInfo:
     region: str
     created_at: datetime
     versioning: bool | None
-    """Whether overwritten and deleted objects are kept as versions. Listings leave it out."""
+    """Whether overwritten and deleted objects are retained as versions. It is None in listings."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,10 +26,10 @@ class ObjectInfo:
     key: str
     size: int
     etag: str
-    """Changes whenever the data does. Without quotes."""
+    """The ETag without quotes. It changes whenever the data does."""
     last_modified: datetime
     version_id: str = ""
-    """Empty in a bucket that never kept versions, and in listings."""
+    """The version ID. It is empty in listings and in buckets that have never had versioning."""
     content_type: str = ""
     content_encoding: str = ""
     content_disposition: str = ""
@@ -37,7 +37,7 @@ class ObjectInfo:
     cache_control: str = ""
     storage_class: str = ""
     metadata: Mapping[str, str] = field(default_factory=dict)
-    """S3's user metadata. Listings leave it out."""
+    """The S3 user metadata. Listings omit it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,44 +56,47 @@ class Written:
     last_modified: datetime
     version_id: str = ""
     change: str = ""
-    """In a bucket with a text index: `search(after=written.change)` waits until the index has it."""
+    """A change token for buckets with a text index.
+
+    `search(after=written.change)` waits until this write is indexed.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class Deleted:
     version_id: str
-    """Of the delete marker, or the version that is gone. Empty where no versions are kept."""
+    """The version ID of the new delete marker or of the deleted version. It is empty without versioning."""
     delete_marker: bool
     change: str = ""
-    """As in `Written`."""
+    """A change token that makes `search(after=...)` wait until the text index reflects this deletion."""
 
 
 @dataclass(frozen=True, slots=True)
 class Lease:
-    """Held by `owner`, for `put` and others to require."""
+    """An exclusive lease held by `owner`. Pass it to `put` and other writes to make them conditional on it."""
 
     name: str
     owner: str
     token: int
-    """Greater than that of each earlier holder."""
+    """The fencing token, which is greater than that of every earlier holder."""
     acquired_at: datetime
     expires_at: datetime
-    """By the store's clock."""
+    """The expiry time according to the store's clock."""
 
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """Of an append stream."""
+    """A record in an append stream."""
 
     offset: int
-    """Of its first byte in the stream, and in the object that this becomes."""
+    """The offset of the record's first byte in the stream, and in the object after sealing."""
     data: bytes
     written_at: datetime
 
 
 @dataclass(frozen=True, slots=True)
 class Fetched:
-    """One of the objects that `get_many` asked for: with `info` and `data`, or with `error`."""
+    """The result of `get_many` for one key: either `info` and `data`, or `error`."""
 
     key: str
     info: ObjectInfo | None = None
@@ -104,26 +107,29 @@ class Fetched:
 @dataclass(frozen=True, slots=True)
 class Change:
     event: str
-    """S3's name, `s3:ObjectCreated:Put`; `existing` for an object that was there when the watch began."""
+    """The S3 event name, such as `s3:ObjectCreated:Put`, or `existing` for an object that predates the watch."""
     key: str
     size: int
     etag: str
     time: datetime
     version_id: str = ""
     sequencer: str = ""
-    """Of two changes of a key the one with the greater text came later. One that is sent again has the same."""
+    """A string that orders the changes of one key: later ones compare greater. It is unchanged on redelivery."""
     token: str = ""
-    """`watch(after=token)` misses nothing after this change, and may repeat some. Empty with `existing`."""
+    """The token for resuming after this change, or an empty string for `existing` events.
+
+    `watch(after=token)` misses no later change, but may repeat some.
+    """
 
     @property
     def removed(self) -> bool:
-        """Whether the object is gone, or in a bucket with versions the version `version_id`."""
+        """Whether the object was removed or, in a versioned bucket, the version `version_id`."""
         return self.event.startswith(("s3:ObjectRemoved:", "s3:LifecycleExpiration:"))
 
 
 @dataclass(frozen=True, slots=True)
 class Hit:
-    """What a search found."""
+    """A search result."""
 
     object: ObjectInfo
     snippet: str = ""
@@ -145,18 +151,18 @@ class IndexInfo:
     bucket: str
     prefix: str
     suffix: str
-    """It has the objects whose keys begin and end so."""
+    """The key suffix that, together with `prefix`, selects the objects to index."""
     created_at: datetime
     ready: bool
-    """Whether it answers searches."""
+    """Whether the index can serve searches."""
     building: bool
-    """For the first time or again."""
+    """Whether the index is being built or rebuilt."""
     fields: Mapping[str, str] = field(default_factory=dict)
-    """By which results can be ordered, with their types."""
+    """The fields by which results can be sorted, with their types."""
     failed: Mapping[str, str] = field(default_factory=dict)
-    """Keys of some documents without words, and why. Listings leave it out."""
+    """A sample of the keys whose text could not be indexed, each with the reason. Listings omit it."""
     fields_only: bool = False
-    """Whether it has no words."""
+    """Whether the index contains only fields and no full text."""
     language: str = ""
     """By which words are stemmed."""
     more_failed: bool = False
@@ -165,7 +171,7 @@ class IndexInfo:
 
 @dataclass(frozen=True, slots=True)
 class AccessToken:
-    """Lets others do a part of what the app may: `Client(endpoint, token=token.value)`."""
+    """A token that delegates some of an app's permissions. Use it as `Client(endpoint, token=token.value)`."""
 
     value: str = field(repr=False)
     expires_in_seconds: int

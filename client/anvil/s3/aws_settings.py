@@ -27,10 +27,13 @@ class _UrlResolved(Exception):
 
 
 class AwsSettings:
-    """Safe to share between threads."""
+    """The user's AWS configuration, loaded on demand. It is thread-safe."""
 
     def __init__(self, environment: Mapping[str, str], profile: str = "", *, reads_files: bool = True) -> None:
-        """`profile` is the value of `--profile`. Without `reads_files`, profiles and `~/.aws` are ignored."""
+        """Locate the configuration files.
+
+        `profile` is the value of `--profile`. Without `reads_files`, profiles and `~/.aws` are ignored.
+        """
         self._environment = environment
         self._explicit_profile = profile
         self._lock = threading.RLock()

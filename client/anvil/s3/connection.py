@@ -1,7 +1,4 @@
-"""Requests to one endpoint: signed, sent on connections that each thread keeps, redirected and retried.
-
-Must not know: keys, what documents mean.
-"""
+"""Sends signed requests to one endpoint over persistent per-thread connections, with redirects and retries."""
 
 from __future__ import annotations
 
@@ -32,10 +29,10 @@ from anvil.s3.routes import SILENCE_SECONDS, Route, Router
 from anvil.s3.wire import Answer, request_head
 
 Body = bytes | Callable[[], Iterable[bytes]]
-"""A request body. A function produces it again for each attempt."""
+"""A request body, or a function that produces the body again for each attempt."""
 
 _WITH_HEAD_BYTES: Final = 32 << 10
-"""A body up to this size is sent in one piece with the headers, so that it wakes the store once."""
+"""The maximum size of a body that is sent in the same write as the headers, so that the server wakes only once."""
 _LARGEST_DOCUMENT_BYTES: Final = 64 << 20
 _EMPTY_SHA256: Final = hashlib.sha256().hexdigest()
 _FATAL_CODES: Final = {
@@ -77,7 +74,7 @@ class _ThreadState(threading.local):
     def __init__(self) -> None:
         self.opened: http.client.HTTPConnection | None = None
         self.host = ""
-        """The host that `opened` leads to."""
+        """The host that `opened` is connected to."""
         self.reply: http.client.HTTPResponse | None = None
         self.asked: tuple[_Call, http.client.HTTPConnection] | None = None
         """A request that was sent ahead, and the connection that has its reply."""
@@ -85,7 +82,7 @@ class _ThreadState(threading.local):
 
 
 class Connection:
-    """Safe to share between threads. It signs with the endpoint's credential and never searches for another."""
+    """A thread-safe HTTP client for an S3 endpoint. It signs with the endpoint's credential and looks for no other."""
 
     def __init__(self, endpoint: Endpoint) -> None:
         self.endpoint = endpoint

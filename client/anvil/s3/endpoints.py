@@ -25,13 +25,13 @@ class Endpoint:
     url: str
     region: str = DEFAULT_REGION
     credential: Credential | None = None
-    """None makes requests anonymous."""
+    """The credential that signs requests, or None for anonymous requests."""
     key_source: str = field(default="", compare=False)
     """Where the credential was found, for error messages."""
     settings: AwsSettings | None = field(default=None, compare=False, repr=False)
     """The user's AWS configuration. Only an endpoint that comes from that configuration has it."""
     credential_source: CredentialSource | None = field(default=None, compare=False, repr=False)
-    """Renews `credential` if that is temporary."""
+    """The provider that renews `credential` if it is temporary."""
 
     def current_credential(self) -> Credential | None:
         return self.credential_source.current() if self.credential and self.credential_source else self.credential
@@ -56,7 +56,7 @@ def read_aliases(environment: Mapping[str, str]) -> dict[str, Endpoint]:
 
 
 def write_aliases(environment: Mapping[str, str], aliases: Mapping[str, Endpoint]) -> None:
-    """Replace the file atomically. Only its owner can read it."""
+    """Replace the alias file atomically. Only its owner can read it."""
     path = alias_file(environment)
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     document = json.dumps({name: _values(endpoint) for name, endpoint in sorted(aliases.items())}, indent=2)
@@ -71,7 +71,7 @@ def write_aliases(environment: Mapping[str, str], aliases: Mapping[str, Endpoint
 
 
 def checked_alias(name: str) -> str:
-    """An alias has at least two characters, so that `C:` remains a drive letter."""
+    """Validate and return an alias name. It needs at least two characters, so that `C:` remains a drive letter."""
     if not _ALIAS.fullmatch(name) or name == "s3":
         raise UsageMistaken(f"{name!r} cannot be an alias: use 2 to 63 letters, digits, `-` and `_`, other than `s3`")
     return name

@@ -9,7 +9,7 @@ USAGE: Final = 2
 
 
 class CommandFailed(Exception):
-    """Says what was wrong, with which value, and what to do."""
+    """The base class for errors shown to the user. The message gives the problem, the value and the remedy."""
 
     status = FAILED
 
@@ -21,7 +21,7 @@ class UsageMistaken(CommandFailed):
 
 
 class Hopeless(CommandFailed):
-    """Every other transfer of the command would fail in the same way."""
+    """A fatal error that would make every other transfer of the command fail in the same way."""
 
 
 class Refused(CommandFailed):

@@ -1,8 +1,6 @@
-"""Requests signed with AWS Signature Version 4, in headers or as a presigned URL. Pure.
+"""Signs requests with AWS Signature Version 4, in headers or as a presigned URL.
 
 Source: "Authenticating Requests (AWS Signature Version 4)", AWS S3 API reference.
-
-Must not know: what is asked, sockets, the clock.
 """
 
 from __future__ import annotations
@@ -116,7 +114,7 @@ def _signature(  # noqa: PLR0917
 
 @lru_cache(maxsize=16)
 def _signer(secret_key: str, day: str, region: str, service: str) -> hmac.HMAC:
-    """Callers use a copy, which is cheaper than a new HMAC and is safe between threads."""
+    """Return a cached HMAC for the signing key. Callers copy it, which is thread-safe and cheaper than a new HMAC."""
     return hmac.new(signing_key(secret_key, day, region, service), digestmod="sha256")
 
 

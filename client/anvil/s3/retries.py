@@ -1,4 +1,4 @@
-"""When a failed request is sent again, according to botocore's standard retry mode. Loaded at the first failure."""
+"""Decides when to retry a request, following botocore's standard retry mode. It is imported on the first failure."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from botocore.retries import standard
 from anvil.s3.failures import Refused
 
 _OPERATION: Final = OperationModel({}, ServiceModel({}, "s3"))
-"""The rules for S3 are the same for all operations, so the large service model is not loaded."""
+"""An empty operation model. S3's retry rules apply to all operations, so the large service model is not needed."""
 
 
 def retry_delay(error: Exception, attempt: int, max_attempts: int) -> float | None:

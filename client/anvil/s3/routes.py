@@ -1,4 +1,4 @@
-"""Where the requests for a bucket go: host, path, signing region, proxy and trusted certificates."""
+"""Resolves the host, path, signing region, proxy and trusted certificates for a bucket's requests."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class Route:
 
 
 class Router:
-    """Remembers the route of each bucket. Safe to share between threads."""
+    """A thread-safe resolver that caches the route to each bucket."""
 
     def __init__(self, endpoint: Endpoint) -> None:
         self._endpoint = endpoint
@@ -51,7 +51,7 @@ class Router:
         self.settings = endpoint.settings or AwsSettings(os.environ, reads_files=False)
 
     def route(self, bucket: str) -> Route:
-        """An empty `bucket` stands for the endpoint itself."""
+        """Return the route to a bucket, or to the endpoint itself if `bucket` is empty."""
         if (found := self._routes.get(bucket)) is None:
             found = self._routes[bucket] = self._resolve(bucket, self._endpoint.region)
         return found
@@ -100,7 +100,7 @@ class Router:
 
 
 class _TlsTunnel(http.client.HTTPSConnection):
-    """TLS to the store inside TLS to a proxy. urllib3 sets that up, because http.client cannot."""
+    """A TLS connection tunnelled through a TLS proxy. It uses urllib3, because http.client cannot nest TLS."""
 
     def __init__(self, proxy: Proxy, host: str, context: ssl.SSLContext) -> None:
         super().__init__(host, context=context)

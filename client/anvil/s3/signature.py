@@ -1,4 +1,4 @@
-"""The parts of AWS Signature Version 4 that signing and verifying share. Pure."""
+"""The parts of AWS Signature Version 4 that signing and verification share."""
 
 from __future__ import annotations
 

@@ -18,7 +18,10 @@ _HEADER: Final = re.compile(r"\n([^:]+):[ \t]*([^\r]*)")
 
 
 def request_head(method: str, target: str, headers: Mapping[str, str]) -> bytes:
-    """`target` is already encoded. Raises `CommandFailed` if a header contains a line break."""
+    """Serialize the request line and headers.
+
+    `target` is already encoded. Raises `CommandFailed` if a header contains a line break.
+    """
     lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
     if not lines.count("\n") == lines.count("\r") == len(headers):
         name, value = next(pair for pair in headers.items() if {"\r", "\n"} & set("".join(pair)))
@@ -28,10 +31,10 @@ def request_head(method: str, target: str, headers: Mapping[str, str]) -> bytes:
 
 
 class _Headers(http.client.HTTPMessage):
-    """Read-only headers."""
+    """Read-only response headers, parsed with a regular expression for speed."""
 
     def __init__(self, lines: str) -> None:
-        """Each line is preceded by a line break."""
+        """Parse header lines, each of which must be preceded by a line break."""
         super().__init__()
         self._headers = _HEADER.findall(lines)
         self._first = {name.lower(): value for name, value in reversed(self._headers)}

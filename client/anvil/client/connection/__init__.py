@@ -1,1 +1,1 @@
-"""The way to a node: its address, what authorizes calls, the gRPC channel."""
+"""The connection to a node: endpoint resolution, authentication and gRPC channels."""

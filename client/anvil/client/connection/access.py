@@ -1,4 +1,4 @@
-"""Where the store is and who asks: from arguments, or from the environment as `credentials.env` sets it. Pure."""
+"""Resolves the endpoint and credentials from arguments or from the variables that `credentials.env` sets."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ _PORTS = {"http": 80, "https": 443}
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """`target`: host and port as gRPC reads them. Has a `token` or a credential, a temporary one with its session."""
+    """An endpoint with either an access token or a credential.
+
+    `target` is the host and port in gRPC's notation. A temporary credential includes its session token.
+    """
 
     target: str
     tls: bool
@@ -32,7 +35,10 @@ def find_access(
     token: str | None = None,
     environ: Mapping[str, str],
 ) -> Access:
-    """Raises `ValueError`. The environment's credential goes to the environment's endpoint only: it may be AWS's."""
+    """Return the endpoint and credentials to use. Raises `ValueError` if they are missing or invalid.
+
+    Credentials from the environment are only sent to the environment's endpoint, because they may belong to AWS.
+    """
     if endpoint is None:
         from_environment = not (token or client_id or client_secret)
         needed = (_ENDPOINT, _ID, _SECRET) if from_environment else (_ENDPOINT,)

@@ -1,6 +1,6 @@
-"""What authorizes calls: the credential, a token that was given, or tokens with fewer permissions, renewed in time.
+"""Authorizes calls with a credential, a given token, or scoped tokens that are renewed automatically.
 
-Not always tokens: one allows no more than the app's grants, and the app may also be let in by policies.
+Tokens are not the default because they are limited to the app's grants, while policies may give the app further access.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from anvil.client.errors import AnvilError
 
 
 class Metadata(tuple[tuple[str, str], ...]):
-    """Of a gRPC call: HTTP headers. Tracebacks and error reports that show variables do not show them."""
+    """The metadata (HTTP headers) of a gRPC call. Its `repr` hides the values from tracebacks and error reports."""
 
     __slots__ = ()
 
@@ -26,15 +26,18 @@ class Metadata(tuple[tuple[str, str], ...]):
 
 
 _USED_SHARE: Final = 0.8
-"""Of a token's life; then the next call gets a new one."""
+"""The fraction of a token's lifetime after which the next call renews it."""
 _FRESH_SECONDS: Final = 5.0
-"""A refusal of a younger token is final. An older one may lack a new permission, or have an old signature."""
+"""The token age below which a rejection is final.
+
+An older token may lack a new permission or have an outdated signature.
+"""
 
 Issue = Callable[[Sequence[str]], Awaitable[pb.GetAccessTokenResponse]]
 
 
 class Bearer:
-    """Belongs to one event loop. With `scopes` it has `issue` make tokens."""
+    """The source of authorization metadata for one event loop. With `scopes`, it obtains tokens from `issue`."""
 
     def __init__(self, access: Access, scopes: Sequence[str], issue: Issue) -> None:
         self._scopes = scopes
@@ -53,7 +56,7 @@ class Bearer:
         return Metadata([("authorization", f"Bearer {self._value}"), *self._more])
 
     def refused(self) -> bool:
-        """Whether another attempt would have another token."""
+        """Handle a rejected call, and return whether a retry would use a new token."""
         if not self._scopes or time.monotonic() - self._issued < _FRESH_SECONDS:
             return False
         self._expires = -math.inf

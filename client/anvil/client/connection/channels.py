@@ -1,7 +1,7 @@
-"""Connections to one address, as many as the calls in progress need. Must not know what the calls are.
+"""A pool of gRPC connections to one address, which grows with the number of concurrent calls.
 
-A worker process of a node serves each connection, with a bounded number of calls at a time: more connections reach more
-workers, and a download that nobody reads on does not hold up the others for long.
+Each connection is served by one worker process of a node and allows a limited number of concurrent calls. More
+connections reach more workers, and prevent a download that is not being read from delaying other calls for long.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import grpc.aio
 from anvil.client.connection.methods import Method
 
 CALLS_OF_CONNECTION: Final = 8
-"""In progress, before another connection is made. Nodes allow 16 or more."""
+"""The number of concurrent calls per connection at which another is opened. Nodes allow at least 16."""
 MOST_CONNECTIONS: Final = 16
 
 _OPTIONS: Final = (
@@ -40,7 +40,7 @@ class _Connection:
 
 
 class Channels:
-    """Belongs to the event loop that it was made in. Without `credentials` the connections are not encrypted."""
+    """A connection pool bound to the event loop that created it. Without `credentials` it does not use TLS."""
 
     def __init__(self, target: str, credentials: grpc.ChannelCredentials | None) -> None:
         self._target = target
@@ -48,9 +48,9 @@ class Channels:
         self._connections: list[_Connection] = []
 
     def begin(self, kind: str, method: Method[Any, Any], *request: Any, apart: bool = False, **options: Any) -> Any:
-        """A new call. `kind`: as gRPC's channels name their methods, `unary_stream`.
+        """Start a call on the least busy connection.
 
-        `apart`: better on a new connection than on one that has a call.
+        `kind` names a method of a gRPC channel, such as `unary_stream`. `apart` prefers a new connection to a busy one.
         """
         connection = self._least_busy(1 if apart else CALLS_OF_CONNECTION)
         stub = getattr(connection.channel, kind)(method.path, method.request.SerializeToString, method.decode)
@@ -60,7 +60,7 @@ class Channels:
         return call
 
     async def close(self) -> None:
-        """Cancels all calls."""
+        """Close all connections and cancel their calls."""
         for connection in self._connections:
             await connection.channel.close()
 

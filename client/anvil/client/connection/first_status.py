@@ -1,6 +1,6 @@
-"""Why a server refused an upload before its end.
+"""Preserves the status with which a server rejects an unfinished upload.
 
-A write that is under way then fails, and grpcio puts INTERNAL in the place of the status that it has received
+The write in progress then fails, and grpcio replaces the received status with INTERNAL
 (https://github.com/grpc/grpc/issues/36066).
 """
 
@@ -18,7 +18,10 @@ class FirstStatus:
         self._failure: grpc.aio.AioRpcError | None = None
 
     def keep(self, call: Any) -> None:
-        """For `add_done_callback`. A task would come too late, and a call that is done tells its status at once."""
+        """Record the status of a finished call. Pass this method to `add_done_callback`.
+
+        It runs synchronously, because a task would run too late and a finished call returns its status immediately.
+        """
         with closing(self._read(call)) as reading, suppress(StopIteration):
             reading.send(None)
 
@@ -29,5 +32,5 @@ class FirstStatus:
             self._failure = grpc.aio.AioRpcError(code, grpc.aio.Metadata(), trailers, details, None)
 
     def in_place_of(self, error: grpc.aio.AioRpcError) -> grpc.aio.AioRpcError:
-        """`error`: what the call has raised in the end."""
+        """Return the recorded failure if grpcio replaced it with INTERNAL, and otherwise `error`."""
         return self._failure if self._failure is not None and error.code() is grpc.StatusCode.INTERNAL else error

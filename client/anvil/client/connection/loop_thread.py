@@ -1,6 +1,7 @@
-"""The one event loop behind all blocking clients of a process, in a thread of its own.
+"""The background thread and event loop shared by all blocking clients in a process.
 
-gRPC's own blocking API starts a thread for each upload, and would need every operation written twice.
+gRPC's blocking API is not used because it starts a thread per upload and would require implementing every operation
+twice.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ _forked = False
 
 
 def run_in_loop(work: Coroutine[Any, Any, T]) -> T:
-    """Blocks this thread until `work` is done; an interruption (Ctrl-C) cancels it."""
+    """Run `work` in the background loop and block until it returns. An interrupt (Ctrl-C) cancels it."""
     try:
         loop = _running_loop()
     except RuntimeError:

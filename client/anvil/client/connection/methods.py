@@ -18,7 +18,7 @@ M = TypeVar("M", bound=Message)
 
 @dataclass(frozen=True, slots=True)
 class Method(Generic[Q, R]):
-    """`path` is HTTP/2's."""
+    """A gRPC method: its HTTP/2 path, request type and response decoder."""
 
     path: str
     request: type[Q]

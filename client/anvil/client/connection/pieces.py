@@ -1,6 +1,6 @@
-"""The messages of a download, read without a copy of their data. Pure.
+"""Decodes download messages without copying their data.
 
-protobuf copies data into its message, and out of it each time that it is asked for.
+protobuf would copy the data into the message, and again on every access to the field.
 """
 
 from __future__ import annotations
@@ -10,21 +10,24 @@ from typing import Final, NamedTuple
 from anvil.client import protocol as pb
 
 LONG_BYTES: Final = 16 * 1024
-"""Less costs less to copy."""
+"""The message size below which copying is cheaper than zero-copy decoding."""
 _OBJECT_KEY: Final = b"\x0a"
 _DATA_KEY: Final = b"\x12"
 _LENGTH_BYTES: Final = 4
 
 
 class Piece(NamedTuple):
-    """`rest`: the message, whose own `data` does not count."""
+    """A decoded download message. `rest` holds the other fields, and its own `data` must be ignored."""
 
     rest: pb.GetObjectResponse
     data: memoryview
 
 
 def read_piece(message: bytes) -> Piece:
-    """Raises `DecodeError`. A message of another shape than `object`, then `data`, is left to protobuf."""
+    """Decode a `GetObjectResponse`. Raises `DecodeError` if it is malformed.
+
+    Any field layout other than an optional `object` followed by `data` is left to protobuf.
+    """
     if len(message) >= LONG_BYTES:
         begin = _value(message, 0)[1] if message.startswith(_OBJECT_KEY) else 0
         if message.startswith(_DATA_KEY, begin):
@@ -36,7 +39,7 @@ def read_piece(message: bytes) -> Piece:
 
 
 def _value(message: bytes, key_at: int) -> tuple[int, int]:
-    """Where the value of a field with a length begins and ends; behind the message where that cannot be read."""
+    """Return the start and end of a length-delimited field's value, or offsets past the message if it is unreadable."""
     size = 0
     for count, octet in enumerate(message[key_at + 1 : key_at + 1 + _LENGTH_BYTES]):
         size |= (octet & 0x7F) << 7 * count

@@ -1,6 +1,6 @@
-"""Calls of the native API over gRPC, with errors as exceptions of ours. Must not know what they are for.
+"""Makes gRPC calls to the native API and translates their errors to `AnvilError`.
 
-Everything here runs in one event loop: the caller's, or that of the thread behind the blocking client.
+All code here runs in one event loop: the caller's, or the background loop of the blocking client.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _END: Final[Any] = vars(grpc.aio)["EOF"]  # stubs of gRPC do not know it
 
 
 class Transport:
-    """Connects with the first call. `timeout`: seconds that a stream may stand still."""
+    """A gRPC transport that connects on the first call. `timeout` is the number of seconds that a stream may stall."""
 
     def __init__(self, access: Access, scopes: Sequence[str], ca_file: Path | None, timeout: float) -> None:
         if scopes and (access.token or access.session_token):
@@ -54,7 +54,7 @@ class Transport:
         return await self._call(method, request, timeout, await self.metadata())
 
     def upload(self, method: Method[Q, R], *, apart: bool = False) -> Upload[Q, R]:
-        """`apart`: on a connection without other calls, where there can be one more."""
+        """Return a client-streaming call. With `apart`, it uses its own connection if the pool's limit allows."""
         return Upload(self, method, apart)
 
     def download(
@@ -63,7 +63,7 @@ class Transport:
         return Download(self, method, request, timeout or self.timeout, apart)
 
     async def access_token(self, scopes: Sequence[str]) -> pb.GetAccessTokenResponse:
-        """Not authorized by anything but the credential in the message."""
+        """Request an access token. The call is authenticated only by the credential in the message."""
         access = self._access
         if not access.client_id:
             raise ValueError("tokens are made from client_id and client_secret, and this client has neither")
@@ -73,7 +73,7 @@ class Transport:
         return await self._call(GET_ACCESS_TOKEN, request, self.timeout, Metadata([_request_id()]))
 
     async def refused(self) -> bool:
-        """After a refusal: whether another attempt would have a newer token."""
+        """Handle a rejected call, and return whether a retry would use a new token."""
         return self._channels is not None and self._bearer.refused()
 
     @property
@@ -81,13 +81,13 @@ class Transport:
         return self._channels is not None
 
     async def disconnect(self) -> None:
-        """Cancels all calls."""
+        """Close the connections and cancel all calls."""
         channels, self._channels = self._channels, None
         if channels is not None and self._loop is asyncio.get_running_loop():
             await channels.close()
 
     def channels(self) -> Channels:
-        """Those of the running loop. A client that outlives its loop connects anew."""
+        """Return the connection pool for the running event loop. A client that outlives its loop reconnects."""
         if self.closed:
             raise RuntimeError("this client is closed")
         loop = asyncio.get_running_loop()
@@ -98,8 +98,11 @@ class Transport:
         return self._channels
 
     async def metadata(self) -> Metadata:
-        """For a call: what authorizes it, and a request id, so that an error has one even if no answer came. The id is
-        last: nodes need not read again what was the same in the call before."""
+        """Return the metadata for a call: its authorization and a new request ID.
+
+        The client generates the ID so that an error has one even without a response. It comes last so that nodes need
+        not parse the unchanged headers before it again.
+        """
         self.channels()
         return Metadata([*await self._bearer.metadata(), _request_id()])
 
@@ -111,7 +114,7 @@ class Transport:
 
 
 class _Stream:
-    """A call of many messages: begins with the first use, ends with the last message or `cancel`."""
+    """A streaming call that starts on first use and ends with the last message or `cancel`."""
 
     def __init__(self, transport: Transport, timeout: float, apart: bool) -> None:
         self._transport = transport
@@ -144,7 +147,7 @@ class Upload(_Stream, Generic[Q, R]):
         self._first_status = FirstStatus()
 
     async def write(self, message: Q) -> bool:
-        """False once the server has answered: it may do so before the end, and `finish` has the answer."""
+        """Send a message. Return False if the server has already responded, in which case `answer` has the result."""
         if self._call is None:
             self._metadata = await self._transport.metadata()
             self._begin("stream_unary", self._method).add_done_callback(self._first_status.keep)
@@ -158,7 +161,7 @@ class Upload(_Stream, Generic[Q, R]):
         return not self._call.done()
 
     async def finish(self, message: Q) -> R:
-        """Writes the last one."""
+        """Send the last message and return the server's response."""
         if await self.write(message):
             await self._call.done_writing()
         return await self.answer()
@@ -176,7 +179,7 @@ class Upload(_Stream, Generic[Q, R]):
 
 
 class Download(_Stream, Generic[Q, R]):
-    """`ended`: the server said that this was all."""
+    """A server-streaming call. `ended` is true once the server has completed the stream."""
 
     ended = False
 
@@ -186,7 +189,7 @@ class Download(_Stream, Generic[Q, R]):
         self._request = request
 
     async def read(self, most: int = 1) -> Sequence[R]:
-        """The next messages, `most` of them or up to the end; none behind the end and after `cancel`."""
+        """Return up to `most` messages. The result is empty after the end of the stream or after `cancel`."""
         if self._call is None:
             self._metadata = await self._transport.metadata()
             self._begin("unary_stream", self._method, self._request)
@@ -218,7 +221,7 @@ def _request_id() -> tuple[str, str]:
 
 @contextmanager
 def translated(metadata: Metadata) -> Iterator[None]:
-    """Errors of gRPC as ours. `metadata` is what the call was made with."""
+    """Translate gRPC errors to `AnvilError`. `metadata` is the call's metadata, which provides the request ID."""
     try:
         yield
     except grpc.aio.AioRpcError as error:

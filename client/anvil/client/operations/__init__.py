@@ -1,1 +1,1 @@
-"""The operations, each written once for both clients: as coroutines that wait in the way of a `Session`."""
+"""The operations shared by both clients, written as coroutines that delegate all waiting to a `Session`."""

@@ -1,4 +1,4 @@
-"""What can be uploaded, in pieces, and whether it can be had again from the beginning for another attempt."""
+"""Adapts bytes, files and iterables to upload bodies that are read in chunks and, if possible, rewound for retries."""
 
 from __future__ import annotations
 
@@ -10,30 +10,30 @@ from typing import IO, Any, Final, Protocol
 from anvil.client.operations.session import Waits
 
 PIECE_BYTES: Final = 1 << 20
-"""The most that a message of the native API may carry."""
+"""The maximum amount of data in one message of the native API."""
 HELD_PIECES: Final = 16
-"""Of a stream whose end is not known: a shorter one is kept whole, and can be sent again."""
+"""The number of chunks buffered from a stream of unknown length. A shorter stream can therefore be sent again."""
 
 Content = bytes | bytearray | memoryview | os.PathLike[str] | IO[bytes] | Iterable[bytes]
 AsyncContent = Content | AsyncIterable[bytes]
 Progress = Callable[[int, int | None], object]
-"""Called with the bytes done and, where it is known, their total."""
+"""A callback that receives the number of bytes transferred and the total, if known."""
 
 
 class Body(Protocol):
     size: int | None
-    """None where only the end will tell."""
+    """The size in bytes, or None if it is not known in advance."""
 
     def pieces(self) -> AsyncGenerator[bytes, None]:
-        """None of them empty or longer than `PIECE_BYTES`."""
+        """Yield the content in non-empty chunks of at most `PIECE_BYTES`."""
 
     async def rewind(self) -> bool:
-        """Whether `pieces` will begin at the beginning again."""
+        """Try to restart `pieces` from the beginning, and return whether that is possible."""
 
 
 @asynccontextmanager
 async def opened(content: AsyncContent, waits: Waits) -> AsyncIterator[Body]:
-    """Raises `TypeError` for what is no bytes, and what opening and reading a file raises."""
+    """Open `content` as a `Body`. Raises `TypeError` if it is not binary data, and propagates file errors."""
     if isinstance(content, str):
         raise TypeError("the body is a str: encode it, or name a file with pathlib.Path")
     if isinstance(content, bytes | bytearray | memoryview):
@@ -70,7 +70,7 @@ class _Memory:
 
 
 class _File:
-    """From where the file stands to its end."""
+    """A body that reads a seekable file from its current position to its end."""
 
     def __init__(self, file: Any, start: int, size: int, waits: Waits) -> None:
         self._file = file
@@ -88,7 +88,7 @@ class _File:
 
 
 class _Held:
-    """A stream that has ended already."""
+    """A body for a stream that was buffered completely."""
 
     def __init__(self, pieces: Sequence[bytes]) -> None:
         self._pieces = pieces
@@ -103,7 +103,7 @@ class _Held:
 
 
 class _Once:
-    """A stream of which `first` was read. Nothing more is kept, so it cannot be had twice."""
+    """A body for a stream that can be read only once. `first` holds the chunks that were already read."""
 
     def __init__(self, first: Sequence[bytes], rest: AsyncIterator[bytes]) -> None:
         self._first = list(first)
@@ -152,7 +152,7 @@ async def _from_iterable(content: Iterable[bytes]) -> AsyncIterator[bytes]:
 
 
 async def _whole_pieces(chunks: AsyncIterable[bytes]) -> AsyncIterator[bytes]:
-    """The same bytes in pieces of `PIECE_BYTES`, the last one shorter or none."""
+    """Regroup the chunks into pieces of `PIECE_BYTES`. The last one may be shorter, but is never empty."""
     held = bytearray()
     async for chunk in chunks:
         held += _checked(chunk)

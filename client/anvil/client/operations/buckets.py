@@ -1,4 +1,4 @@
-"""Buckets: create, describe, list, delete."""
+"""Creates, describes, lists and deletes buckets, and requests access tokens."""
 
 from __future__ import annotations
 

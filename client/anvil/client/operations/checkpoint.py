@@ -1,4 +1,4 @@
-"""A file that knows how far an upload in parts has come, so that another process can go on with it."""
+"""Records the progress of a multipart upload in a file, so that another process can resume it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """One that the store has."""
+    """A part that was uploaded successfully."""
 
     number: int
     size: int
@@ -22,7 +22,7 @@ class Part:
 
 @dataclass(frozen=True, slots=True)
 class Begun:
-    """An upload in progress. `what`: the digest of the object's name, headers and size."""
+    """A multipart upload in progress. `what` is a digest of the object's name, headers and size."""
 
     what: str
     bucket: str
@@ -31,9 +31,9 @@ class Begun:
 
 
 class Checkpoint:
-    """Its first line is `Begun`, each other one a `Part`. A line that was cut off counts as missing.
+    """A checkpoint file, with a `Begun` record on its first line and a `Part` on each further line.
 
-    Without a path nothing is kept. All methods block.
+    Truncated lines are ignored. Without a path, nothing is stored. All methods block.
     """
 
     def __init__(self, path: str | os.PathLike[str] | None) -> None:
@@ -44,7 +44,7 @@ class Checkpoint:
         return self._path is not None
 
     def read(self) -> tuple[Begun, dict[int, Part]] | None:
-        """The upload and its parts by number. Raises `ValueError` for a file of another kind."""
+        """Return the saved upload and its parts by number, or None. Raises `ValueError` for any other kind of file."""
         text = self._path.read_text(errors="replace") if self._path is not None and self._path.exists() else ""
         if not text:
             return None
@@ -55,7 +55,7 @@ class Checkpoint:
             raise ValueError(f"{self._path} is no checkpoint of an upload: name another file, or delete it") from None
 
     def begin(self, begun: Begun, parts: Iterable[Part] = ()) -> None:
-        """Replaces what there was."""
+        """Atomically replace the checkpoint with this upload and its parts."""
         if self._path is not None:
             written = self._path.with_name(f".{self._path.name}.part")
             rows: list[Begun | Part] = [begun, *parts]

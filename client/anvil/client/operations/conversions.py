@@ -1,4 +1,4 @@
-"""Between the messages of the native API and the client's values. Pure."""
+"""Converts messages of the native API to the client's value types."""
 
 from __future__ import annotations
 
@@ -87,7 +87,11 @@ def record(message: pb.Record) -> Record:
 
 
 def changes(message: pb.WatchResponse, token: str) -> list[Change]:
-    """`token`: the one before. Only behind the last change has a watch had all that came with the message's own."""
+    """Convert a watch response to a list of changes.
+
+    Only the last change gets the message's token, because resuming from it skips the whole message. Earlier changes get
+    `token`, the previous one.
+    """
     there = [
         Change(EXISTING, found.key, found.size, found.etag, _moment(found.last_modified)) for found in message.existing
     ]

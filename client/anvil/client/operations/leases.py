@@ -1,4 +1,4 @@
-"""Leases: acquire, renew, release, list."""
+"""Acquires, renews, releases and lists leases."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from anvil.client.values import Lease
 
 
 async def acquire(session: Session, bucket: str, name: str, ttl: float, owner: str) -> Lease:
-    """With a key of its own, so that an answer that got lost does not lock out who asked."""
+    """Acquire a lease. An idempotency key ensures that a lost response does not lock the caller out on retry."""
     request = pb.AcquireLeaseRequest(
         bucket=bucket,
         name=name,

@@ -1,4 +1,4 @@
-"""Small documents that many change: read, changed, and written back only where nobody else was faster."""
+"""Updates small shared documents by read-modify-write with optimistic concurrency control."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ async def _read(session: Session, bucket: str, key: str) -> tuple[ObjectInfo | N
 
 
 def _header(bucket: str, key: str, info: ObjectInfo | None, content_type: str) -> pb.PutObjectHeader:
-    """What is known of the document stays, besides its data."""
+    """Return the header for a conditional write that preserves the document's headers, metadata and storage class."""
     if info is None:
         header = pb.PutObjectHeader(bucket=bucket, key=key, conditions=pb.Conditions(absent=True))
     else:

@@ -1,4 +1,4 @@
-"""Objects without a stream of bytes: describe, list, copy, delete, and many small ones at once."""
+"""Object operations that do not stream content: head, list, copy, link, delete and batch reads of small objects."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ from anvil.client.operations.session import Attempts, Session
 from anvil.client.values import Deleted, Fetched, Folder, ObjectInfo, Written
 
 MOST_KEYS: Final = 1000
-"""In one request for many objects."""
+"""The maximum number of keys in one batch request."""
 _OBJECTS_AT_ONCE: Final = 8
-"""Received ahead of the caller."""
+"""The number of objects that a batch read receives ahead of the caller."""
 
 
 async def head(session: Session, bucket: str, key: str, version_id: str) -> ObjectInfo:
@@ -61,7 +61,11 @@ async def _pages(session: Session, request: pb.ListObjectsRequest) -> AsyncItera
 
 
 async def copy(session: Session, request: pb.CopyObjectRequest) -> Written:
-    """With conditions only once: after a copy that succeeded unheard they would not hold any more."""
+    """Copy an object.
+
+    A conditional copy is not retried after a lost response, because its conditions would fail if the first attempt had
+    succeeded.
+    """
     made = await session.call(COPY_OBJECT, request, repeatable=not request.HasField("conditions"))
     return written(made)
 

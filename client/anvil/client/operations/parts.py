@@ -1,4 +1,4 @@
-"""Uploads in parts: several at a time, each with its own SHA-256 and repeated by itself, joined when all are there."""
+"""Multipart uploads. Parts are sent concurrently, each with its own SHA-256 and its own retries."""
 
 from __future__ import annotations
 
@@ -23,18 +23,21 @@ logger = logging.getLogger("anvil.client")
 MIB: Final = 1 << 20
 PART_BYTES: Final = 16 * MIB
 AT_ONCE: Final = 4
-"""Parts that are sent at a time. Each is held in memory until the store has it."""
+"""The number of parts sent concurrently. Each is held in memory until the store acknowledges it."""
 LARGE_BYTES: Final = AT_ONCE * PART_BYTES
-"""Bodies of this size come in parts; smaller ones are as fast in one call."""
+"""The minimum size for a multipart upload. Smaller bodies are just as fast in a single call."""
 MOST_PARTS: Final = 10_000
 _DOUBLED_EVERY: Final = 2000
-"""Parts of a stream of unknown length: with the last ones it may have nearly a terabyte."""
+"""The number of parts after which the part size doubles for a stream of unknown length.
+
+This allows streams of nearly a terabyte.
+"""
 
 _ABORT_SECONDS: Final = 5.0
 
 
 class _Data(NamedTuple):
-    """`digest`: the SHA-256. `pieces` are as long as a message may carry."""
+    """The content of one part, as message-sized `pieces`, with its SHA-256 `digest`."""
 
     number: int
     pieces: Sequence[bytes]
@@ -43,7 +46,7 @@ class _Data(NamedTuple):
 
 
 def bytes_of_part(number: int, size: int | None) -> int:
-    """How many part `number` has in a body of `size`."""
+    """Return the size of part `number` for a body of `size` bytes, or of unknown length if `size` is None."""
     if size is None:
         return PART_BYTES << (number - 1) // _DOUBLED_EVERY
     most = -(-size // MOST_PARTS)
@@ -51,7 +54,7 @@ def bytes_of_part(number: int, size: int | None) -> int:
 
 
 def comes_in_parts(header: pb.PutObjectHeader, size: int | None) -> bool:
-    """Some conditions, and idempotency keys, are only for objects that come in one call."""
+    """Return whether to use a multipart upload. Idempotency keys and some conditions require a single call."""
     conditions = header.conditions
     possible = not (header.idempotency_key or conditions.version_id or conditions.metadata)
     return possible and (size is None or size >= LARGE_BYTES)
@@ -60,7 +63,7 @@ def comes_in_parts(header: pb.PutObjectHeader, size: int | None) -> bool:
 async def put_in_parts(
     session: Session, header: pb.PutObjectHeader, body: Body, progress: Progress | None, checkpoint: Checkpoint
 ) -> Written:
-    """With a checkpoint a later call goes on where this one fails; else nothing is left behind."""
+    """Upload a body in parts. A failed upload can be resumed if there is a checkpoint, and is aborted otherwise."""
     disk = session.waits.disk
     what = hashlib.sha256(header.SerializeToString(deterministic=True)).hexdigest()
     if (found := await disk(checkpoint.read)) is not None:
@@ -81,7 +84,7 @@ async def put_in_parts(
 
 
 class _Upload:
-    """`there`: parts that an earlier process has sent, by number."""
+    """A multipart upload in progress. `there` holds the parts that an earlier process uploaded, by number."""
 
     def __init__(
         self,
@@ -150,7 +153,7 @@ class _Upload:
         return job
 
     async def _send(self, session: Session, data: _Data) -> Part:
-        """In the transport's loop."""
+        """Upload one part, with retries. This runs in the transport's event loop."""
         header = pb.UploadPartHeader(
             bucket=self._header.bucket,
             key=self._header.key,
@@ -199,7 +202,7 @@ class _Upload:
 
 
 async def _abort(session: Session, begun: Begun) -> None:
-    """Where this fails, the parts stay until the bucket's lifecycle removes them."""
+    """Try to abort an upload. If that fails, its parts remain until the bucket's lifecycle removes them."""
     request = pb.AbortUploadRequest(bucket=begun.bucket, key=begun.key, upload_id=begun.upload_id)
     try:
         await session.waits.network(session.transport.call(ABORT_UPLOAD, request, _ABORT_SECONDS))

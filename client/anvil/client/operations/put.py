@@ -1,4 +1,4 @@
-"""Uploads in one call, repeated as long as the body can be had again; large bodies come in parts."""
+"""Uploads objects in a single call, with retries if the body can be rewound. Large bodies use multipart uploads."""
 
 from __future__ import annotations
 
@@ -44,7 +44,10 @@ async def put(
 async def _send(
     session: Session, header: pb.PutObjectHeader, body: Body, progress: Progress | None
 ) -> pb.PutObjectResponse:
-    """A message is held back until the next piece is there: the last one says that it is the last."""
+    """Stream the body in one call.
+
+    Each message is held until the next chunk is read, so that the last can be flagged.
+    """
     network = session.waits.network
     upload = session.transport.upload(PUT_OBJECT)
     held = pb.PutObjectRequest(header=header)

@@ -1,4 +1,4 @@
-"""Downloads: after a lost connection the rest is asked for, of the same object as before."""
+"""Downloads objects. After a lost connection, the remaining range of the same object version is requested."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ _Take: TypeAlias = Callable[[memoryview], object]
 
 _NOTHING: Final = memoryview(b"")
 _SAVED_AT_ONCE: Final = 4 << 20
-"""Bytes that are waited for together where nobody wants to see them come."""
+"""The number of bytes to receive before each write when saving to a file."""
 
 
 class Reading:
-    """`info` describes the whole object, also where a part of it is read."""
+    """A download in progress. `info` describes the whole object, even if only a range is read."""
 
     def __init__(
         self, session: Session, request: pb.GetObjectRequest, progress: Progress | None, begun: _Begun
     ) -> None:
-        """Use `open_object`."""
+        """Wrap a download that has started. Use `open_object` to create instances."""
         self.info = object_info(begun.first.rest.object)
         self._session = session
         self._request = request
@@ -41,18 +41,18 @@ class Reading:
         self._download: _Download | None = begun.download
         self._start, self._end = _part(request, self.info.size)
         self._held = begun.first.data
-        """Received, and not yet given out."""
+        """The data that was received but not yet returned to the caller."""
         self._position = self._start + len(self._held)
         self._given_up = False
-        """Whether some bytes will never be given out."""
+        """Whether the download was closed or interrupted before all data was returned."""
         self._note_progress(self._start)
 
     async def chunk(self) -> bytes:
-        """The next bytes; none at the end."""
+        """Return the next chunk, or empty bytes at the end."""
         return b"".join(await self._pieces(1))
 
     async def read(self, size: int | None = -1) -> bytes:
-        """So many bytes, or up to the end. Fewer only at the end."""
+        """Return `size` bytes, or fewer at the end. By default, return all remaining bytes."""
         held = self._held
         left = len(held) + self._end - self._position
         wanted = left if size is None or size < 0 else min(size, left)
@@ -73,14 +73,16 @@ class Reading:
         return whole.getvalue()
 
     async def _pieces(self, enough: int) -> list[memoryview]:
-        """The next ones, with about so many bytes; none at the end."""
+        """Return the next chunks, totalling about `enough` bytes, or an empty list at the end."""
         pieces, self._held = [self._held] if self._held else [], _NOTHING
         if not pieces:
             await self._receive(pieces.append, enough)
         return pieces
 
     async def _receive(self, take: _Take, enough: int) -> None:
-        """Gives `take` at least so many bytes, or all that are left, in the transport's loop."""
+        """Pass at least `enough` bytes, or all that remain, to `take`, which is called in the transport's event
+        loop.
+        """
         goal = min(self._end, self._position + enough)
         try:
             while self._position < goal and not self._given_up:
@@ -128,7 +130,7 @@ class Reading:
                 self._progress(self._position - self._start, self._end - self._start)
 
     async def save(self, path: str | os.PathLike[str]) -> None:
-        """Under another name until it is complete. What is no file, like a pipe, is written to as it is."""
+        """Write to a temporary file and rename it when complete. Special files such as pipes are written directly."""
         disk = self._session.waits.disk
         target = Path(await disk(os.path.realpath, path))
         in_place = await disk(_is_special, target)
@@ -178,11 +180,11 @@ async def open_object(session: Session, request: pb.GetObjectRequest, progress: 
 class _Begun(NamedTuple):
     download: _Download
     first: Piece
-    """Describes the object, and may have data."""
+    """The first message, which describes the object and may contain data."""
 
 
 async def _begin(session: Session, request: pb.GetObjectRequest) -> _Begun:
-    """In the transport's loop."""
+    """Start a download and read its first message. This runs in the transport's event loop."""
     download = session.transport.download(GET_OBJECT, request)
     came = await download.read()
     if not came:
@@ -198,6 +200,6 @@ def _is_special(path: Path) -> bool:
 
 
 def _part(request: pb.GetObjectRequest, size: int) -> tuple[int, int]:
-    """Where it begins and ends in an object of this size."""
+    """Return the start and end offsets of the requested range in an object of this size."""
     start = request.offset if request.offset >= 0 else max(0, size + request.offset)
     return start, min(size, start + request.length) if request.length else size

@@ -1,4 +1,4 @@
-"""Requests from the arguments of the clients' methods. Pure."""
+"""Builds request messages from the arguments of the clients' methods."""
 
 from __future__ import annotations
 
@@ -50,7 +50,10 @@ def put_header(
 def get_request(
     bucket: str, key: str, *, offset: int, length: int | None, version_id: str, if_etag: str
 ) -> pb.GetObjectRequest:
-    """Raises `ValueError` for a part without bytes: in the protocol a length of 0 means the rest."""
+    """Build a GetObject request.
+
+    Raises `ValueError` if `length` is below 1, because the protocol treats 0 as the rest of the object.
+    """
     if length is not None and length < 1:
         raise ValueError(f"length = {length}: ask for at least one byte")
     return pb.GetObjectRequest(
@@ -69,7 +72,7 @@ def copy_request(
     lease: Lease | None,
     storage_class: str,
 ) -> pb.CopyObjectRequest:
-    """`source`: bucket, key and version id."""
+    """Build a CopyObject request. `source` is a tuple of bucket, key and version ID."""
     source_bucket, source_key, source_version_id = source
     return pb.CopyObjectRequest(
         source_bucket=source_bucket,
@@ -122,7 +125,7 @@ def _conditions(
     metadata: Mapping[str, str] | None = None,
     lease: Lease | None = None,
 ) -> pb.Conditions | None:
-    """None where there are none: then an operation can be repeated."""
+    """Build the conditions of a write. Return None if there are none, which marks the operation as safe to retry."""
     if not (absent or etag or version_id or metadata or lease):
         return None
     return pb.Conditions(
@@ -135,5 +138,5 @@ def _conditions(
 
 
 def _bare(etag: str) -> str:
-    """As S3 clients know it, it may have quotes."""
+    """Strip the quotes that S3 clients include in an ETag."""
     return etag.strip('"')

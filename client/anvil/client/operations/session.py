@@ -1,4 +1,4 @@
-"""What every operation needs: the transport, how to wait, and when to try again."""
+"""The context shared by all operations: the transport, the waiting strategy and the retry policy."""
 
 from __future__ import annotations
 
@@ -25,17 +25,17 @@ R = TypeVar("R", bound=Message)
 FIRST_PAUSE_SECONDS: Final = 0.1
 LONGEST_PAUSE_SECONDS: Final = 5.0
 _NOTICED_PAUSE_SECONDS: Final = 1.0
-"""Pauses from here on are worth a warning: somebody may wonder why nothing happens."""
+"""The backoff from which retries are logged as warnings, because users may notice the delay."""
 
 
 class Waits(Protocol):
-    """The one difference between the two clients."""
+    """A strategy for waiting on I/O. It is the only difference between the blocking and the asyncio client."""
 
     async def network(self, work: Coroutine[Any, Any, T]) -> T:
-        """What `work` returns; it runs in the transport's loop."""
+        """Run `work` in the transport's event loop and return its result."""
 
     async def disk(self, function: Callable[..., T], *arguments: Any) -> T:
-        """What the function returns, which may block."""
+        """Call a function that may block and return its result."""
 
 
 class AsyncWaits:
@@ -47,7 +47,10 @@ class AsyncWaits:
 
 
 class BlockingWaits:
-    """Each wait blocks the thread, so an operation is never suspended: `completed` runs it without a loop."""
+    """A strategy that blocks the calling thread.
+
+    Operations never suspend, so `completed` can run them without a loop.
+    """
 
     async def network(self, work: Coroutine[Any, Any, T]) -> T:
         return run_in_loop(work)
@@ -57,7 +60,7 @@ class BlockingWaits:
 
 
 def completed(operation: Coroutine[Any, Any, T]) -> T:
-    """The result of an operation that waits by `BlockingWaits`, in the caller's thread, as its callbacks are."""
+    """Run an operation that uses `BlockingWaits` and return its result. It and its callbacks run in this thread."""
     try:
         operation.send(None)
     except StopIteration as done:
@@ -67,7 +70,7 @@ def completed(operation: Coroutine[Any, Any, T]) -> T:
 
 
 def iterated(items: AsyncIterator[T]) -> Iterator[T]:
-    """The same for operations that yield."""
+    """Iterate synchronously over an asynchronous iterator that uses `BlockingWaits`."""
 
     async def step() -> T:
         return await anext(items)
@@ -88,9 +91,10 @@ def iterated(items: AsyncIterator[T]) -> Iterator[T]:
 
 
 class Session:
-    """`timeout`: seconds for an operation with its repetitions; of a transfer, seconds without progress.
+    """The transport, waiting strategy and timeout with which operations run.
 
-    `apart`: each transfer is one of several large ones, and has a connection of its own where there can be so many.
+    `timeout` limits an operation including its retries, or a transfer's time without progress, in seconds. `apart`
+    gives each of several large transfers its own connection if the pool's limit allows.
     """
 
     def __init__(self, transport: Transport, waits: Waits, timeout: float, *, apart: bool = False) -> None:
@@ -100,7 +104,7 @@ class Session:
         self.apart = apart
 
     async def call(self, method: Method[Q, R], request: Q, *, repeatable: bool = True) -> R:
-        """`repeatable`: doing it twice is as good as once, should an answer get lost."""
+        """Make a unary call with retries. `repeatable` means that it is safe to send again after a lost response."""
         ends = time.monotonic() + self.timeout
         attempts = Attempts(self, repeatable=repeatable, ends=ends)
         before: AnvilError | None = None
@@ -133,11 +137,11 @@ class Attempts:
         self._renewed = False
 
     def progressed(self) -> None:
-        """What failed before is over."""
+        """Reset the backoff and the deadline after the operation has made progress."""
         self._ends, self._failures, self._renewed = None, 0, False
 
     async def after(self, error: AnvilError, *, repeatable: bool = True, endless: bool = False) -> None:
-        """Returns when it is time for another attempt. Raises `error` where that is useless, unsafe or too late."""
+        """Wait until the next attempt is due. Raises `error` if a retry would be useless, unsafe or too late."""
         if isinstance(error, PermissionDenied | Unauthenticated):
             await self._after_refusal(error, repeatable)
             return
@@ -157,7 +161,10 @@ class Attempts:
         await self._session.waits.network(asyncio.sleep(pause))
 
     async def _after_refusal(self, error: AnvilError, repeatable: bool) -> None:
-        """Once, with a newer token: the old one may have been revoked, or older than a permission."""
+        """Allow one retry with a new token, or raise `error`.
+
+        The old token may have been revoked or may predate a permission.
+        """
         if self._renewed or not await self._session.waits.network(self._session.transport.refused()):
             raise error
         if not repeatable:

@@ -1,4 +1,4 @@
-"""Several transfers at a time, for either client: they run in the transport's loop, the caller gets their results."""
+"""Runs transfers concurrently in the transport's event loop, for both the blocking and the asyncio client."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ T = TypeVar("T")
 
 
 class _Running(Generic[T]):
-    """Everything but `count` belongs to the loop."""
+    """A set of running tasks. Only `count` may be accessed from outside the event loop."""
 
     def __init__(self) -> None:
         self._tasks: set[asyncio.Task[T]] = set()
@@ -23,7 +23,7 @@ class _Running(Generic[T]):
         self.count = len(self._tasks)
 
     async def next(self) -> T:
-        """The result of one that has ended; its error is raised."""
+        """Wait for any task to finish, and return its result or raise its exception."""
         done, _ = await asyncio.wait(self._tasks, return_when=asyncio.FIRST_COMPLETED)
         task = done.pop()
         self._tasks.discard(task)
@@ -40,7 +40,10 @@ class _Running(Generic[T]):
 async def side_by_side(
     session: Session, jobs: AsyncGenerator[Callable[[Session], Coroutine[Any, Any, T]], None], most: int
 ) -> AsyncGenerator[T, None]:
-    """What `jobs` return, each as it ends. A job is taken when there is room for it, `most` at a time. Close this."""
+    """Run up to `most` jobs concurrently and yield their results as they finish.
+
+    `jobs` is consumed lazily. The caller must close this generator.
+    """
     network, running = session.waits.network, _Running[T]()
     of_loop = Session(session.transport, AsyncWaits(), session.timeout, apart=True)
     try:

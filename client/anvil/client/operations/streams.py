@@ -1,4 +1,4 @@
-"""Append streams: append, read, follow, seal."""
+"""Appends to, reads, follows and seals append streams."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from anvil.client.operations.session import Attempts, Session
 from anvil.client.values import Lease, Record, Written
 
 SEAL_SECONDS: Final = 900.0
-"""A stream of a gigabyte is written once more."""
+"""The minimum timeout for sealing, which may have to rewrite a gigabyte of data."""
 _PAGE: Final = 1000
 _SHORTEST_PAUSE_SECONDS: Final = 0.05
 _LONGEST_PAUSE_SECONDS: Final = 1.0
@@ -36,7 +36,7 @@ async def append(
 
 
 async def records(session: Session, bucket: str, stream: str, offset: int, follow: bool) -> AsyncIterator[Record]:
-    """Page by page; where it is to follow, the end is asked for again and again, up to once a second."""
+    """Yield a stream's records, page by page. With `follow`, poll for new ones at intervals of up to a second."""
     request = pb.ReadRecordsRequest(bucket=bucket, stream=stream, offset=offset, limit=_PAGE)
     attempts = Attempts(session)
     pause = _SHORTEST_PAUSE_SECONDS

@@ -1,4 +1,4 @@
-"""Watches: a lost connection is opened again behind the last token, as long as it takes."""
+"""Watches a bucket for changes. A lost connection is retried indefinitely and resumes after the last token."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from anvil.client.operations.session import Attempts, Session
 from anvil.client.values import Change
 
 SILENCE_SECONDS: Final = 60.0
-"""A node says something every 20 s."""
+"""The time without messages after which a watch counts as stalled. Nodes send one every 20 seconds."""
 
 
 class Watching:
-    """`token`: a later watch goes on behind it, and misses nothing that `next` has not returned."""
+    """A watch in progress. A watch that resumes from its `token` receives every change that `next` has not returned."""
 
     def __init__(self, session: Session, request: pb.WatchRequest) -> None:
         self.token = request.after
@@ -31,7 +31,7 @@ class Watching:
         self._download: Download[pb.WatchRequest, pb.WatchResponse] | None = None
 
     async def next(self) -> Change | None:
-        """None after `close`."""
+        """Wait for the next change and return it, or return None after `close`."""
         while not self._closed:
             if self._waiting:
                 change = self._waiting.popleft()
@@ -66,7 +66,7 @@ class Watching:
             self._request.after, self._request.initial = messages[0].token, False
 
     async def _pause(self, error: AnvilError) -> None:
-        """Once a watch has worked, an outage may take as long as it likes."""
+        """Back off before reconnecting. Once the watch has received a message, retries have no deadline."""
         if isinstance(error, TimedOut):
             error = Unavailable(str(error))
         await self._attempts.after(error, endless=self._heard)

@@ -1,8 +1,8 @@
-"""The messages of the native API, `anvil.v1`, from the descriptors that `make proto` writes beside this module.
+"""The messages of the native API, `anvil.v1`, loaded from the descriptors that `make proto` writes to this package.
 
-They live in a descriptor pool of their own. protobuf's default pool refuses a file that it has with other content, and
-the server's protocols, of this version or another one, may be in the same process. Nor do they depend on the version of
-protobuf that wrote them, as compiled modules do.
+They use a private descriptor pool. protobuf's default pool rejects a second file with the same name and different
+content, and the server's definitions, possibly of another version, may be loaded in the same process. Unlike generated
+modules, the descriptors do not depend on the protobuf version that wrote them.
 """
 
 from __future__ import annotations
