@@ -1,4 +1,4 @@
-"""The admin console: shows rows, and changes them through `control.services` only."""
+"""The admin console. It reads models directly and changes them only through `control.services`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Apps, credentials and grants."""
+"""Console pages for apps, credentials and grants."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ class AppChangeForm(ServiceForm):
 
 
 class IssuingAdmin(ConsoleAdmin):
-    """Answers an addition with the page that shows the secret."""
+    """An admin that displays the newly issued secret after an object is added."""
 
     def save_form(self, request: HttpRequest, form: Any, change: bool) -> Any:
         if isinstance(form, IssuingForm):

@@ -1,4 +1,4 @@
-"""The audit trail, to read."""
+"""Read-only console pages for the audit trail."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""What every admin page derives from: changes go through services, refusals come back as form errors.
+"""Base classes for console pages, which make changes through services and show service errors on the form.
 
-The one place that knows django-unfold's class, so that the stock admin stays a retreat.
+Only this module uses django-unfold's `ModelAdmin`, so that falling back to the stock admin remains possible.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def origin_of(request: HttpRequest) -> Origin:
 
 
 def labelled(description: str, colours: dict[str, str], *, ordering: str | None = None) -> Callable[[Shown], Shown]:
-    """For a column of few words, each in its colour: `success`, `info`, `warning` or `danger`."""
+    """Return a decorator that shows a column's values as coloured labels: `success`, `info`, `warning` or `danger`."""
     return cast(Callable[[Shown], Shown], display(description=description, label=colours, ordering=ordering))
 
 
@@ -45,15 +45,21 @@ def counted(number: int, what: str) -> str:
 
 
 def rows_of(owner: models.Model, model: str, rows: models.QuerySet[Any], what: str, *, field: str = "") -> str:
-    """How many rows of `model` belong to `owner`, as a link to them. `field`: the key to it, if not called like it."""
+    """Return a link to the rows of `model` that belong to `owner`, labelled with their count.
+
+    `field` names the foreign key if it differs from the owner's model name.
+    """
     url = reverse(f"admin:control_{model}_changelist")
     query = f"{field or owner._meta.model_name}__id__exact={owner.pk}"
     return format_html('<a href="{}?{}">{}</a>', url, query, counted(rows.count(), what))
 
 
 class _ServicesOwnTransactions(StockModelAdmin):  # type: ignore[type-arg]
-    """Django wraps a whole page in one transaction. A service that spans both databases commits step by step, and
-    must not find its first step rolled back by the page's last one."""
+    """An admin whose change and delete views are not wrapped in a transaction.
+
+    A service that spans both databases commits step by step, and a later failure in the view must not roll back its
+    first step.
+    """
 
     @method_decorator(csrf_protect)
     def changeform_view(
@@ -78,8 +84,10 @@ class _ServicesOwnTransactions(StockModelAdmin):  # type: ignore[type-arg]
 
 
 class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
-    """Hands the validated fields to a service as the last step of validation, so that what the service refuses
-    stands beside what the person typed. `is_valid()` therefore writes; the admin calls it once for a POST."""
+    """A form that calls a service as its last validation step, so that service errors appear next to the input.
+
+    `is_valid()` therefore writes to the database. The admin calls it once per POST.
+    """
 
     request: HttpRequest
 
@@ -105,11 +113,15 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
         return self.instance
 
     def save_m2m(self) -> None:
-        """Nothing: the service has written everything."""
+        """Do nothing, because the service has already saved all relations."""
 
 
 class ConsoleAdmin(TenantPages, ModelAdmin, _ServicesOwnTransactions):  # type: ignore[misc]
-    """Read only unless a subclass gives forms: `add_form_class`, `change_form_class`, `remove`."""
+    """The base class of the console's model admins.
+
+    It is read-only unless a subclass sets `add_form_class` or `change_form_class`, or sets `removable` and implements
+    `remove`.
+    """
 
     add_form_class: type[ServiceForm] | None = None
     change_form_class: type[ServiceForm] | None = None
@@ -167,7 +179,7 @@ class ConsoleAdmin(TenantPages, ModelAdmin, _ServicesOwnTransactions):  # type: 
         return self.removable and super().has_delete_permission(request, obj)
 
     def save_model(self, request: HttpRequest, obj: Any, form: Any, change: bool) -> None:
-        """Nothing: the form's service has written it."""
+        """Do nothing, because the form's service has already saved the object."""
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
         self.remove(obj, origin_of(request))

@@ -1,6 +1,6 @@
-"""The settings of a bucket in the console: a tab for each, with a form and the document that S3 has for it.
+"""Console pages for bucket settings. Each tab shows one S3 configuration as a form and as a raw document.
 
-Reads and writes are requests to the S3 API, so that its checks and its refusals are the only ones.
+Reads and writes go through the S3 API, which performs all validation and authorization.
 """
 
 from __future__ import annotations
@@ -43,11 +43,14 @@ from dataplane.errors import DomainError
 
 FORM: Final = "form"
 DELETION: Final = "deletion"
-"""What is saved; else the document."""
+"""The value of the `what` field that deletes the configuration.
+
+`FORM` saves the form, and any other value saves the raw document.
+"""
 MOST_SUGGESTED: Final = 200
 LEAST_ROWS: Final = 12
 MOST_ROWS: Final = 40
-"""Of the document."""
+"""The maximum height of the document editor, in lines."""
 
 
 class Link(NamedTuple):
@@ -61,7 +64,7 @@ def url_name(tab: str) -> str:
 
 
 def settings_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
-    """The pages below the pages of `admin`."""
+    """Return the URL patterns of the settings tabs, to be mounted under `admin`."""
     return [
         path(
             f"settings/<str:bucket>/{tab.name}/",
@@ -73,7 +76,7 @@ def settings_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
 
 
 def tab_links(bucket: Bucket, current: str, query: str = "") -> list[Link]:
-    """`query`: what names the identity."""
+    """Return the links to a bucket's tabs. `query` is the query string that selects the acting identity."""
     overview = Link("Overview", reverse("admin:control_bucket_change", args=[bucket.pk]), current == "")
     objects = Link("Objects", reverse(f"admin:{FOLDER}", args=[bucket.name]) + query, False)
     return [
@@ -94,7 +97,7 @@ class SettingsView(BucketView):
 
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:
-        """Saves what a person made of the form or of the document, and shows it again where the store refuses it."""
+        """Save the submitted form or document. If the store rejects it, display it again with the error."""
         if not may_write(request):
             raise PermissionDenied
         stored, typed, root = self.stored(), request.POST.get("document", ""), None
@@ -117,7 +120,7 @@ class SettingsView(BucketView):
         return HttpResponseRedirect(self.address(url_name(self.tab.name)))
 
     def stored(self) -> str:
-        """ "" where the bucket has none."""
+        """Return the bucket's configuration document for this tab, or an empty string if it has none."""
         try:
             return self.objects.ask("GET", query=[(self.tab.parameter, "")]).body.decode()
         except StoreRefusal as refusal:
@@ -126,13 +129,15 @@ class SettingsView(BucketView):
             raise
 
     def save(self, request: HttpRequest, text: str) -> None:
-        """ "" deletes the document."""
+        """Store the configuration document and write an audit entry. Empty text deletes a removable configuration."""
         method = "PUT" if text or not self.tab.removable else "DELETE"
         self.objects.ask(method, query=[(self.tab.parameter, "")], body=text.encode())
         trail.note(origin_of(request), "bucket.change_settings", self.bucket, self.tab.name, identity=self.acting_as)
 
     def _filled(self, request: HttpRequest, base: str) -> Element:
-        """`base`: the document that the form was made of."""
+        """Apply the submitted fields to `base`, the document from which the form was rendered, and return the
+        result.
+        """
         tab: Tab = about_bucket(self.tab, self.bucket.name)
         removed = request.POST.get("remove", "")
         root = tab.read(base or tab.empty)
@@ -151,7 +156,7 @@ class SettingsView(BucketView):
         refusal: str = "",
         status: int = 200,
     ) -> HttpResponse:
-        """`typed` and `root`: what was refused."""
+        """Render the tab. After a failed save, `typed` and `root` hold the rejected input as text and as a tree."""
         tab: Tab = about_bucket(self.tab, self.bucket.name)
         assert self.admin is not None
         text = stored if typed is None else typed
@@ -183,13 +188,13 @@ class SettingsView(BucketView):
     def render(
         self, request: HttpRequest, template: str, context: dict[str, Any], *, status: int = 200
     ) -> TemplateResponse:
-        """The tabs are there also where the store refuses one of them."""
+        """Render a template with the tab bar, so that error pages have it too."""
         _, mark, query = self.address(url_name(self.tab.name)).partition("?")
         tabs = tab_links(self.bucket, self.tab.name, mark + query)
         return super().render(request, template, {"tabs": tabs, **context}, status=status)
 
     def _suggestions(self) -> dict[str, list[tuple[str, str]]]:
-        """What fields with these lists may be given, and what it is."""
+        """Return the tab's autocomplete lists by name, each as pairs of value and description."""
         fields = (*self.tab.fields, *(self.tab.rules.fields if self.tab.rules else ()))
         return {each.suggests: self._suggested(each.suggests) for each in fields if each.suggests}
 
@@ -209,10 +214,10 @@ class SettingsView(BucketView):
 
 
 class QuotaView(SettingsView):
-    """S3 has no quotas: these are the bucket's own, as the REST API writes them."""
+    """The quota tab. S3 has no quotas, so it edits the bucket's own fields, in the format of the REST API."""
 
     def _act_as(self, request: HttpRequest) -> None:
-        """As the person: no app is needed."""
+        """Do nothing, because the console user changes quotas directly and needs no app identity."""
 
     def stored(self) -> str:
         return json.dumps({field: getattr(self.bucket, field) for field in QUOTA_FIELDS})
@@ -222,5 +227,5 @@ class QuotaView(SettingsView):
 
 
 def _mark(stored: str) -> str:
-    """Of a document, to see whether it is still the one that a page was made of."""
+    """Return a document's digest, which is used to detect changes since the page was rendered."""
     return hashlib.sha256(stored.encode()).hexdigest()

@@ -1,4 +1,4 @@
-"""Buckets, and what they hold as far as this node's region knows."""
+"""Console pages for buckets, including the usage of those in this node's region."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Charts of requests and capacity on the pages of the console: which there are, and what stands beside them."""
+"""Builds the console's request and capacity charts, with their summaries and data tables."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ _PERIODS = {
     "month": ("%Y-%m-%d", lambda moment: moment.date()),
     "year": ("%Y-%m", lambda moment: (moment.year, moment.month)),
 }
-"""How the table that says the same joins the steps of a span."""
+"""The label format and grouping function for the rows of the data table, by time span."""
 
 
 class Subject(NamedTuple):
-    """Whose charts they are, and what is known of it at this moment."""
+    """The region, bucket, tenant or node that charts describe, with its current usage and limits."""
 
     name: str
     stored_bytes: int | None = None
@@ -41,12 +41,12 @@ class Subject(NamedTuple):
 
 
 def region_charts(request: HttpRequest) -> dict[str, Any]:
-    """For the overview."""
+    """Return the template context for the region's charts on the overview page."""
     return _panel(request, lambda: _with_drives(REGION, Store.objects.filter(region__name=_region()), _held(None)))
 
 
 def charts_of(request: HttpRequest, row: Any) -> dict[str, Any]:
-    """Of a bucket, a tenant or a node."""
+    """Return the template context for the charts of a bucket, tenant or node."""
     return _panel(request, lambda: _subject_of(row))
 
 
@@ -67,7 +67,7 @@ def _with_drives(name: str, stores: Any, stored_bytes: int | None = None) -> Sub
 
 
 def _subject_of(row: Any) -> Subject | None:
-    """None: it belongs to another region, whose nodes have its history."""
+    """Return the chart subject for a row, or None if it belongs to another region, which stores its history."""
     match row:
         case Bucket() if row.region.name == _region():
             usage = usage_of(row)
@@ -81,7 +81,7 @@ def _subject_of(row: Any) -> Subject | None:
 
 
 class ChartedAdmin:
-    """Puts the charts of a bucket, tenant or node before its fields."""
+    """An admin mixin that shows the charts of a bucket, tenant or node above its fields."""
 
     change_form_outer_before_template = "control/admin/charts.html"
 
@@ -95,7 +95,7 @@ class ChartedAdmin:
 
 
 def _panel(request: HttpRequest, find: Any) -> dict[str, Any]:
-    """The context of charts.html."""
+    """Return the context of charts.html for the subject that `find` returns."""
     span = SPANS.get(request.GET.get("span", ""), SPANS["day"])
     now = datetime.now(UTC)
     try:
@@ -122,7 +122,7 @@ def _panel(request: HttpRequest, find: Any) -> dict[str, Any]:
 
 
 def _bring_up_to_date(history: History, subject: Subject, now: datetime) -> None:
-    """What is held is written down every few minutes, and known to the moment."""
+    """Put the current usage into the last data point, because history is only recorded every few minutes."""
     last = history.points[-1]
     if subject.stored_bytes is not None:
         last.stored_bytes = subject.stored_bytes
@@ -208,7 +208,7 @@ def _latency(name: str, share: float, colour: str, points: Sequence[Point], tota
 
 
 def _table(history: History, span: Span) -> list[dict[str, str]]:
-    """The last period first; without those in which nothing happened."""
+    """Return the rows of the data table, newest first, omitting periods without requests."""
     form, period = _PERIODS[span.name]
     return [_row(point, form) for point in reversed(joined(history.points, period)) if point.requests]
 

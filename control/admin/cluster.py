@@ -1,4 +1,4 @@
-"""The page of the cluster: who lives, how full it is, what is healed and moved; and buttons to drain and to pause."""
+"""The cluster page, which shows node health, capacity and repairs, and lets operators drain nodes or pause repairs."""
 
 from __future__ import annotations
 
@@ -45,11 +45,11 @@ _QUESTIONS = {
         "Remove",
     ),
 }
-"""What is asked before it is done: the question, what follows, the button."""
+"""The confirmation prompt for each action: the question, its consequences and the button label."""
 
 
 def cluster_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
-    """The page below the pages of `admin`."""
+    """Return the URL pattern of the cluster page, to be mounted under `admin`."""
     view = ClusterView.as_view(admin=admin)
     return [path("cluster/", admin.admin_site.admin_view(view), name=NAME)]
 
@@ -89,7 +89,7 @@ class ClusterView(View):
         return HttpResponseRedirect(reverse(f"admin:{NAME}"))
 
     def _ask(self, request: HttpRequest, action: str) -> HttpResponse:
-        """Raises `DomainError`."""
+        """Render the confirmation page for an action. Raises `DomainError` if the node cannot be found."""
         assert self.admin is not None
         question, consequence, button = _QUESTIONS[action]
         named = request.POST.get("node", "")
@@ -118,7 +118,7 @@ def _origin(request: HttpRequest) -> Origin:
 
 
 def _do(action: str, given: Any, origin: Origin) -> str:
-    """What was done, as a sentence. Raises `DomainError`."""
+    """Perform a cluster action and return a confirmation message. Raises `DomainError` if it is rejected."""
     region = installed().regional.region
     match action:
         case "pause":
@@ -143,7 +143,7 @@ def _do(action: str, given: Any, origin: Origin) -> str:
 
 
 def _shown(status: ClusterStatus) -> dict[str, Any]:
-    """What the template does not work out by itself."""
+    """Return the template context derived from the cluster status."""
     healing = healing_row(status.healing)
     left = status.healing.left
     return {

@@ -1,4 +1,4 @@
-"""The console's first page: is everything whole, how much is there, how much room is left, what changed last."""
+"""The console's overview page, which shows redundancy, stored data, free space and recent changes."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ FULL_PERCENT = 90
 
 
 def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
-    """django-unfold's DASHBOARD_CALLBACK."""
+    """Add the overview's data to the template context. This is django-unfold's DASHBOARD_CALLBACK."""
     if (tenant_id := tenant_of(request)) is not None:
         return context | _of_tenant(request, Tenant.objects.get(pk=tenant_id))
     held = _held(BucketUsageRow.objects.all())
@@ -41,7 +41,7 @@ def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
 
 
 def _of_tenant(request: HttpRequest, tenant: Tenant) -> dict[str, Any]:
-    """What its administrator sees instead."""
+    """Return the overview's context for a tenant administrator."""
     buckets = list(tenant.buckets.values_list("pk", flat=True))
     held = _held(BucketUsageRow.objects.filter(pk__in=buckets))
     keys = Credential.objects.filter(enabled=True, app__tenant=tenant).count()
@@ -62,7 +62,7 @@ def _card(title: str, value: object, note: str, model: str, query: str = "") -> 
 
 
 def _held(rows: QuerySet[BucketUsageRow]) -> dict[str, int] | None:
-    """Versions and bytes in buckets; None where the regional database is unreachable."""
+    """Return the total versions and bytes of the usage rows, or None if the regional database is unavailable."""
     try:
         held = rows.aggregate(versions=Sum("versions"), bytes=Sum("bytes"))
     except (DatabaseError, InterfaceError):
@@ -77,7 +77,7 @@ def _stored(held: dict[str, int] | None) -> dict[str, Any]:
 
 
 def _room() -> dict[str, Any]:
-    """What new shards may fill; a store that is on its way out takes none."""
+    """Return the card that shows the free space for new shards. Stores that are being removed do not count."""
     stores = list(Store.objects.filter(state=StoreState.ACTIVE, capacity_bytes__gt=0, last_seen_at__isnull=False))
     room, where = room_of(stores), counted(len(stores), "store")
     if not room.capacity_bytes:

@@ -1,4 +1,4 @@
-"""Named encryption keys of tenants. What they are made of is never shown."""
+"""Console pages for tenants' named encryption keys. Key material is never displayed."""
 
 from __future__ import annotations
 

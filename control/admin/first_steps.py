@@ -1,4 +1,4 @@
-"""How to connect a client: on the first page, and on the one that shows a new key."""
+"""Client setup instructions for the overview page and for the page that shows a new credential."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from control.deployment import installed_if_any
 from control.models import App
 
 FEW_VERSIONS = 100
-"""Of objects: whoever has more has found the way."""
+"""The number of object versions from which the setup instructions are collapsed, as they are no longer needed."""
 
 
 def first_steps(request: HttpRequest, *, access_key: str = "", secret_key: str = "") -> dict[str, Any]:
-    """For the template `client_setup.html`. Without a key the blocks take it from the environment."""
+    """Return the context for `client_setup.html`. Without a key, the snippets read it from the environment."""
     deployment = installed_if_any()
     if deployment is None or (access := deployment.store) is None:
         return {}

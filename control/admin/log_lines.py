@@ -1,4 +1,4 @@
-"""The page with recent log lines of all nodes, for super admins: names of all tenants stand in them."""
+"""The page that shows recent log lines of all nodes. It is limited to super admins, as logs mention all tenants."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ FIELDS = ("node", "process", "level", "text")
 
 
 def log_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
-    """The page below the pages of `admin`."""
+    """Return the URL pattern of the log page, to be mounted under `admin`."""
     return [path("logs/", admin.admin_site.admin_view(LogView.as_view(admin=admin)), name=NAME)]
 
 

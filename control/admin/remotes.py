@@ -1,4 +1,4 @@
-"""Remotes: S3 endpoints elsewhere, to which buckets can be replicated."""
+"""Console pages for remotes, the external S3 endpoints to which buckets can be replicated."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The page of redundancy: is everything whole, what is being repaired, what needs a person. And the buttons to it."""
+"""The repair page, which shows redundancy, pending repairs and failures, and lets operators start or retry repairs."""
 
 from __future__ import annotations
 
@@ -30,13 +30,13 @@ _MORE_STORES = "Add drives to STORAGE_PATH, or nodes."
 
 
 def repair_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
-    """The page below the pages of `admin`."""
+    """Return the URL pattern of the repair page, to be mounted under `admin`."""
     view = RepairView.as_view(admin=admin)
     return [path("repair/", admin.admin_site.admin_view(view), name=NAME)]
 
 
 def headline(status: repair_status.RepairStatus) -> dict[str, str]:
-    """The whole in one sentence, and how it is to be taken: `success`, `warning` or `danger`."""
+    """Return a one-sentence summary of the repair status, with a severity of `success`, `warning` or `danger`."""
     waiting = f"{counted(status.repairs_waiting)} {_verb(status.repairs_waiting, 'waits', 'wait')} for repair"
     if status.unreadable:
         return {
@@ -93,7 +93,7 @@ def headline(status: repair_status.RepairStatus) -> dict[str, str]:
 
 
 def repair_card() -> dict[str, Any]:
-    """For the console's first page: one sentence, the lost stores, and the way to the page. It asks for little."""
+    """Return the overview's repair card: a summary, the lost stores and a link. It uses only cheap queries."""
     url = reverse(f"admin:{NAME}")
     try:
         seen = repair_status.glance(installed().regional.region)
@@ -194,7 +194,7 @@ def _scrub_text(scrub: repair_status.Pass) -> str:
 
 
 def duration(seconds: float | None) -> str:
-    """In the two largest units, as a person says it."""
+    """Format a duration in its two largest units, such as `3 h 20 min`."""
     if seconds is None:
         return "unknown"
     whole = timedelta(seconds=round(seconds))

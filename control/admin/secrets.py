@@ -1,4 +1,4 @@
-"""Shows a fresh secret in the reply to the POST that made it: nothing of it is kept, in a session or elsewhere."""
+"""Displays a new secret once, in the response to the POST that created it, without saving it in the session."""
 
 from __future__ import annotations
 
@@ -37,7 +37,10 @@ def shown_once(
 
 
 def _next_steps(request: HttpRequest, issued: Issued) -> dict[str, Any]:
-    """With the key in each block. What an app without permissions tries is refused, so that these come first."""
+    """Return the context for client setup instructions that include the new credential.
+
+    If the app has no grants, it includes a link for adding one first, because its requests would be denied.
+    """
     if isinstance(issued, IssuedWebhook):
         return {}
     app = issued.credential.app
@@ -49,7 +52,7 @@ def _next_steps(request: HttpRequest, issued: Issued) -> dict[str, Any]:
 
 
 def _described(issued: Issued) -> tuple[str, list[tuple[str, str, str]]]:
-    """The page's title, and what it shows: id of the element, label, value."""
+    """Return the page title and the values to display, each as element ID, label and value."""
     if isinstance(issued, IssuedWebhook):
         return f"Webhook {issued.webhook}", [("webhook-secret", "Secret that signs its messages", issued.secret)]
     app = issued.credential.app

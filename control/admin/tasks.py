@@ -1,4 +1,4 @@
-"""Background tasks and leases of this node's region. A task's page has it tried again; deleting it discards it."""
+"""Console pages for the background tasks and leases of this node's region. Tasks can be retried or discarded."""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""What an administrator of one tenant sees in the console: its rows, on the pages that say how to find them.
+"""Restricts tenant administrators to their own tenant's rows in the console.
 
-A page that says nothing is closed to them, and so is whatever looks at several tenants at once.
+Access is denied by default: a page must declare how its rows relate to a tenant. Pages that span several tenants are
+never available to them.
 """
 
 from __future__ import annotations
@@ -16,19 +17,19 @@ from django.http import HttpRequest
 from control.models import AdminUser, Role
 
 _NONE: Final = 0
-"""No tenant has this id."""
+"""A sentinel ID that matches no tenant."""
 _OPEN_VIEWS: Final = frozenset(("index", "control_objects", "control_access_check"))
-"""Pages in the menu that list no rows of one model, and see to it themselves that they show one tenant only."""
+"""The menu pages that are not model lists and that enforce tenant isolation themselves."""
 
 
 def tenant_of(request: HttpRequest) -> int | None:
-    """The only one that the person sees. None: the person looks after the whole deployment."""
+    """Return the ID of the tenant to which the user is restricted, or None for a deployment-wide user."""
     user = request.user
     return (user.tenant_id or _NONE) if isinstance(user, AdminUser) and user.role == Role.TENANT_ADMIN else None
 
 
 def is_offered(request: HttpRequest, url_name: str) -> bool:
-    """Whether the page stands in the person's menu."""
+    """Return whether the page appears in the user's menu."""
     if tenant_of(request) is None or url_name in _OPEN_VIEWS:
         return True
     found = (pages for pages in admin.site._registry.values() if url_name == f"{_name(pages.model)}_changelist")
@@ -40,13 +41,13 @@ def _name(model: type[Model]) -> str:
 
 
 class TenantPages(ModelAdmin):  # type: ignore[type-arg]
-    """Rows and rights by the person's tenant. Others have the rights of their role."""
+    """An admin that limits tenant administrators to their tenant. Other users have the permissions of their role."""
 
     tenant_paths: tuple[str, ...] = ()
-    """From a row to the tenant's id; of several one leads there."""
+    """The ORM lookup paths from a row to its tenant's ID. A row is visible if any of them matches."""
     changed_by_tenants = True
     shared_by_tenants = False
-    """All rows are for everybody to see, and to name in forms."""
+    """Whether every tenant may view all rows and select them in forms."""
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
         rows, tenant_id = super().get_queryset(request), tenant_of(request)
@@ -73,19 +74,22 @@ class TenantPages(ModelAdmin):  # type: ignore[type-arg]
         return super().has_module_permission(request) if tenant_id is None else self._opens(tenant_id, None)
 
     def get_list_filter(self, request: HttpRequest) -> Any:
-        """Without those whose choices could name rows of other tenants: Django takes these from the whole table."""
+        """Return the list filters, omitting those that could show a tenant administrator other tenants' rows.
+
+        Django takes filter choices from the whole table.
+        """
         filters = super().get_list_filter(request)
         return filters if tenant_of(request) is None else [each for each in filters if self._is_own_filter(each)]
 
     def get_field_queryset(self, db: str | None, db_field: Any, request: HttpRequest) -> QuerySet[Any] | None:
-        """What a form offers and takes: rows that the person sees."""
+        """Limit the choices of a relation field to the rows that the user may see."""
         if tenant_of(request) is None:
             return super().get_field_queryset(db, db_field, request)
         pages = self._pages_of(db_field.remote_field.model)
         return db_field.remote_field.model._default_manager.none() if pages is None else pages.get_queryset(request)
 
     def formfield_for_foreignkey(self, db_field: ForeignKey[Any, Any], request: HttpRequest, **options: Any) -> Any:
-        """Chooses the tenant beforehand, and whatever else there is one of."""
+        """Return the form field. For tenant administrators, a sole choice such as their tenant is preselected."""
         field: Any = super().formfield_for_foreignkey(db_field, request, **options)
         if field is not None and tenant_of(request) is not None:
             offered = list(field.queryset[:2])

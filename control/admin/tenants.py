@@ -1,4 +1,4 @@
-"""Tenants."""
+"""Console pages for tenants and their quotas and rate limits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Regions, and the cells, nodes and stores in them, which register themselves."""
+"""Console pages for regions and for the cells, nodes and stores that register themselves in them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The page that shows requests live, for super admins: keys of all tenants pass there."""
+"""The live request trace page. It is limited to super admins, because it shows the object keys of all tenants."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ NAME = "control_trace"
 
 
 def trace_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
-    """The page below the pages of `admin`."""
+    """Return the URL pattern of the trace page, to be mounted under `admin`."""
     return [path("trace/", admin.admin_site.admin_view(TraceView.as_view(admin=admin)), name=NAME)]
 
 
@@ -42,7 +42,7 @@ class TraceView(View):
 
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:
-        """Begins to watch, or gives what came since."""
+        """Start a trace, or return the requests recorded since the previous poll."""
         try:
             asked = json.loads(request.body)
             if "watcher" not in asked:

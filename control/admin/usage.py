@@ -1,4 +1,4 @@
-"""What buckets hold, as far as this node's region knows, beside what they may; and sizes as people type them."""
+"""Formats bucket usage in this node's region together with quotas, and provides a form field for sizes."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ logger = logging.getLogger(__name__)
 
 
 class SizeField(forms.CharField):
-    """`10GiB`; empty is None."""
+    """A form field for a size such as `10GiB`. Empty input becomes None."""
 
     def __init__(self, **options: Any) -> None:
         super().__init__(required=False, widget=UnfoldAdminTextInputWidget, **options)
@@ -44,7 +44,7 @@ class SizeField(forms.CharField):
 
 
 def usage_of_tenant(tenant: Tenant) -> str | None:
-    """Of all its buckets in this region, beside its quota."""
+    """Format the tenant's usage in this region with its quota. Return None if the database is unavailable."""
     ours = list(tenant.buckets.filter(region__name=installed().regional.region).values_list("pk", flat=True))
     try:
         held = BucketUsageRow.objects.filter(pk__in=ours).aggregate(versions=Sum("versions"), bytes=Sum("bytes"))

@@ -1,4 +1,4 @@
-"""People of the console."""
+"""Console pages for managing console users."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Webhooks: where event notifications of buckets can be sent."""
+"""Console pages for webhooks, the endpoints that receive bucket event notifications."""
 
 from __future__ import annotations
 

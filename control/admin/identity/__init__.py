@@ -1,4 +1,4 @@
-"""What tenants keep by IAM: groups, roles, policies, identity providers. Changed by the services of the IAM API."""
+"""Console pages for IAM groups, roles, policies and identity providers. They use the same services as the IAM API."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Why a request is allowed or refused, and what a policy would change: answered as the S3 API decides."""
+"""The access check page, which explains why the S3 API allows or denies a request and what a policy would change."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ _FIELDS: Final = ("who", "action", "resource", "source_ip", "policy")
 
 
 def access_check_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
-    """The page below the pages of `admin`."""
+    """Return the URL pattern of the access check page, to be mounted under `admin`."""
     view = AccessCheckView.as_view(admin=admin)
     return [path("access-check/", admin.admin_site.admin_view(view), name=ACCESS_CHECK)]
 
 
 class AccessCheckView(View):
-    """Changes nothing. A question may be in the address; one with a policy is too long for it."""
+    """A read-only view that evaluates a request. It also accepts POST, because policies are too long for a URL."""
 
     admin: ModelAdmin[Any] | None = None
 
@@ -69,7 +69,7 @@ class AccessCheckView(View):
 
 
 def _explain(asked: dict[str, str], tenant_id: int | None) -> Explanation:
-    """`tenant_id`: of the only tenant that the person sees."""
+    """Evaluate the request in the form. `tenant_id`, if set, is the only tenant that the user may see."""
     owner, explain = owner_named(asked["who"], tenant_id), installed().explain
     assert explain is not None, "every process of a node has it"
     if isinstance(owner, IamGroup):
@@ -81,13 +81,13 @@ def _explain(asked: dict[str, str], tenant_id: int | None) -> Explanation:
 
 
 def _refuse_foreign(bucket: str, tenant_id: int) -> None:
-    """An answer tells of the bucket's policy and ACL, and that there is such a bucket."""
+    """Raise `NoSuchResource` for a bucket outside the tenant, to avoid revealing its existence, policy and ACL."""
     if bucket not in ("", EVERYTHING) and not Bucket.objects.filter(tenant_id=tenant_id, name=bucket).exists():
         raise NoSuchResource("bucket of your tenant", bucket[:128])
 
 
 def _identities(tenant_id: int | None) -> list[str]:
-    """Offered; others can be typed."""
+    """Return the apps and roles to suggest in the form. The user can also enter others."""
     seen = Q() if tenant_id is None else Q(tenant=tenant_id)
     apps = App.objects.filter(seen).select_related("tenant").order_by("tenant__name", "name")[:MOST_SUGGESTED]
     roles = IamRole.objects.filter(seen).select_related("tenant").order_by("tenant__name", "name")[:MOST_SUGGESTED]

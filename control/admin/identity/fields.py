@@ -1,4 +1,4 @@
-"""What the forms of apps, groups and roles share: the managed policies that are attached, the inline ones."""
+"""Form fields and helpers for the managed and inline policies of apps, groups and roles."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def named(rows: QuerySet[Any]) -> Choices:
 
 
 def policy_choices(tenant_id: int) -> Choices:
-    """Those of the tenant, then AWS's, of which most have no row."""
+    """Return the tenant's managed policies, followed by the AWS managed policies, most of which have no row."""
     return [
         *named(IamPolicy.objects.filter(tenant_id=tenant_id)),
         *((_OF_AWS + name, f"{name} (of AWS)") for name in sorted(AWS_POLICIES)),
@@ -58,7 +58,7 @@ def chosen_policy(owner: Owner, value: str) -> IamPolicy | None:
 
 
 def attach_only(owner: Owner, values: list[str], origin: Origin) -> None:
-    """Attaches what was chosen, and detaches all else."""
+    """Attach the selected managed policies to `owner` and detach all others."""
     wanted = {policy.pk: policy for value in values if (policy := chosen_policy(owner, value)) is not None}
     present = {policy.pk: policy for policy in owner.policies.all()}
     for pk in present.keys() - wanted.keys():
@@ -68,20 +68,23 @@ def attach_only(owner: Owner, values: list[str], origin: Origin) -> None:
 
 
 def bound_by(owner: App | IamRole, value: str, origin: Origin) -> None:
-    """Its permissions boundary; "" takes it away."""
+    """Set the owner's permissions boundary. An empty value removes it."""
     boundary = chosen_policy(owner, value)
     if boundary != owner.boundary:
         owned.set_boundary(owner, boundary, origin=origin)
 
 
 def owner_value(owner: Owner) -> str:
-    """How the form of an inline policy names whose it is."""
+    """Return the form value that identifies an app, group or role, such as `app acme/web`."""
     kind = next(kind for kind, model in _KINDS.items() if isinstance(owner, model))
     return f"{kind} {owner.tenant.name}/{owner.name}"
 
 
 def owner_named(value: str, tenant_id: int | None = None) -> Owner:
-    """Raises `NoSuchResource`, also for one of another tenant than `tenant_id`."""
+    """Return the app, group or role for a form value.
+
+    Raises `NoSuchResource` if it does not exist, or if `tenant_id` is given and it belongs to another tenant.
+    """
     kind, _, name = value.partition(" ")
     tenant, _, name = name.partition("/")
     model = _KINDS.get(kind)
@@ -92,7 +95,7 @@ def owner_named(value: str, tenant_id: int | None = None) -> Owner:
 
 
 def inline_links(owner: Owner) -> str:
-    """Each leads to the page of the policy."""
+    """Return HTML links to the owner's inline policies, followed by a link for adding one."""
     rows = owner.inline_policies.order_by("name").values_list("pk", "name")
     links = [(reverse("admin:control_iaminlinepolicy_change", args=[pk]), name) for pk, name in rows]
     query = urlencode({"owner": owner_value(owner)})
@@ -101,7 +104,7 @@ def inline_links(owner: Owner) -> str:
 
 
 class OwnerAdmin(ConsoleAdmin):
-    """Of apps, groups and roles: shows and chooses their policies."""
+    """The base admin for apps, groups and roles, which displays their policies and loads the policy selectors."""
 
     class Media:
         js = ("control/choosers.js",)

@@ -1,4 +1,4 @@
-"""Groups, roles and identity providers of tenants."""
+"""Console pages for tenants' groups, roles and identity providers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Policies of IAM: managed ones with their versions, and those that belong to one app, group or role."""
+"""Console pages for managed IAM policies, their versions, and inline policies."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _NEW = {
 
 
 def document_field(label: str, new: dict[str, Any] | None = None, **options: Any) -> forms.CharField:
-    """JSON. `new`: what is offered for a new one."""
+    """Return a text area field for a JSON document. `new` is its initial content."""
     return forms.CharField(
         label=label,
         strip=False,
@@ -46,7 +46,7 @@ def document_field(label: str, new: dict[str, Any] | None = None, **options: Any
 
 
 def readable(text: str) -> str:
-    """A document over several lines, as people edit it."""
+    """Pretty-print a JSON document for editing."""
     return json.dumps(json.loads(text), indent=2, ensure_ascii=False)
 
 
@@ -109,7 +109,7 @@ class IamPolicyAdmin(PolicyWarnings):
     tenant_paths = ("tenant",)
 
     def has_change_permission(self, request: HttpRequest, obj: Any = None) -> bool:
-        """AWS's own are the same everywhere."""
+        """Return whether the user may change the policy. AWS managed policies are read-only."""
         return (obj is None or obj.tenant_id is not None) and super().has_change_permission(request, obj)
 
     def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
@@ -134,7 +134,7 @@ class IamPolicyAdmin(PolicyWarnings):
 
 @admin.register(IamPolicyVersion)
 class IamPolicyVersionAdmin(ConsoleAdmin):
-    """To read and delete; the policy's own page makes them."""
+    """An admin for viewing and deleting policy versions. New versions are created on the policy's page."""
 
     list_display = ("version", "policy", "in_force", "created_at")
     list_select_related = ("policy__tenant",)
@@ -216,7 +216,7 @@ class IamInlinePolicyAdmin(PolicyWarnings):
         return self._back(obj)
 
     def _back(self, row: IamInlinePolicy) -> HttpResponse:
-        """To whose it is."""
+        """Redirect to the page of the app, group or role that owns the policy."""
         owner = _owner_of(row)
         return HttpResponseRedirect(reverse(f"admin:control_{owner._meta.model_name}_change", args=[owner.pk]))
 

@@ -1,1 +1,1 @@
-"""The files of buckets in the console. What they ask the store is in `control/objects`."""
+"""The console's object browser. Its requests to the S3 API are implemented in `control/objects`."""

@@ -1,4 +1,4 @@
-"""What the folder page's script asks for to delete many objects: JSON in, JSON out."""
+"""The JSON endpoint through which the folder page deletes objects in bulk."""
 
 from __future__ import annotations
 
@@ -16,11 +16,14 @@ from control.objects.deletions import BEGINNING, delete_below
 from control.objects.details import MAX_DELETES, delete
 
 SHOWN_KEYS = 100
-"""Named in the audit trail."""
+"""The maximum number of keys listed in an audit entry, and of errors returned for one page of a folder."""
 
 
 class DeletionView(ScriptView):
-    """`{"keys": [...]}` deletes these; `{"folder": "a/", "all_versions": false, "after": [...]}` one page below it."""
+    """A view that deletes a list of keys or one page of the objects in a folder.
+
+    The request body is `{"keys": [...]}` or `{"folder": "a/", "all_versions": false, "after": [...]}`.
+    """
 
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:

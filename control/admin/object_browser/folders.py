@@ -1,4 +1,4 @@
-"""The object browser: buckets to choose from, folders page by page, downloads."""
+"""The object browser's bucket list, paginated folder listings and downloads."""
 
 from __future__ import annotations
 
@@ -32,11 +32,11 @@ BUCKETS, DOWNLOAD, UPLOAD, DELETION = "control_objects", "control_download", "co
 PAGE_LENGTH = 100
 VERSIONS_AT_ONCE = 1000
 DOWNLOAD_SECONDS = 3600
-"""To begin a download, or to go on with one that was cut."""
+"""The lifetime of a download URL, within which a download can be started or resumed."""
 
 
 def object_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
-    """The pages below the pages of `admin`."""
+    """Return the URL patterns of the object browser, to be mounted under `admin`."""
 
     def page(route: str, view: type[View], name: str) -> URLPattern:
         return path(f"objects/{route}", admin.admin_site.admin_view(view.as_view(admin=admin)), name=name)
@@ -54,7 +54,7 @@ def object_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
 
 
 class BucketsView(View):
-    """All buckets by name, to choose one."""
+    """A page that lists the buckets available for browsing, sorted by name."""
 
     admin: ModelAdmin[Any] | None = None
 
@@ -94,7 +94,7 @@ class FileRow(NamedTuple):
 
 
 class FolderView(BucketView):
-    """One page of a folder. `prefix` is the folder, `find` the beginning of the names that are wanted in it."""
+    """One page of a folder listing. The `prefix` parameter selects the folder, and `find` filters by name prefix."""
 
     def get(self, request: HttpRequest) -> HttpResponse:
         if request.GET.get("deleted"):
@@ -123,7 +123,7 @@ class FolderView(BucketView):
         return self.render(request, "control/admin/objects_folder.html", context)
 
     def _show_deleted(self, request: HttpRequest) -> HttpResponse:
-        """Objects that a delete marker hides: each page looks at so many versions, and may find none."""
+        """List the objects hidden by delete markers. Each page scans a fixed number of versions, so it can be empty."""
         prefix, after, version = (request.GET.get(name, "") for name in ("prefix", "after", "after_version"))
         page = self.objects.list_deleted(prefix, after=(after, version), limit=VERSIONS_AT_ONCE)
         following = {"prefix": prefix, "deleted": "1", "after": page.next_key, "after_version": page.next_version}
@@ -144,7 +144,7 @@ class FolderView(BucketView):
 
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:
-        """Makes a folder: an empty object whose name ends in a slash, as S3's own console does."""
+        """Create a folder as an empty object whose key ends in a slash, as the AWS console does."""
         if not may_write(request):
             raise PermissionDenied
         prefix, name = request.GET.get("prefix", ""), request.POST.get("name", "").strip("/")
@@ -162,7 +162,7 @@ class FolderView(BucketView):
 
 
 class DownloadView(BucketView):
-    """Leads to the store itself, which sends the object under its file name."""
+    """A view that redirects to a presigned URL, from which the store sends the object as an attachment."""
 
     def get(self, request: HttpRequest) -> HttpResponse:
         key, version = self.key_of(request), request.GET.get("version", "")

@@ -1,4 +1,4 @@
-"""The page of one object: what it looks like, what is known of it, its versions; and the changes to these."""
+"""The object detail page, which previews an object and manages its metadata, tags, locks and versions."""
 
 from __future__ import annotations
 
@@ -21,16 +21,16 @@ from control.objects.previews import TEXT_TYPE, download_name, preview_of
 
 OBJECT = "control_object"
 PREVIEW_SECONDS = 6 * 3600
-"""A film is asked for piece by piece while it plays."""
+"""The lifetime of a preview URL. It is long because a video is fetched in ranges while it plays."""
 TEXT_BYTES = 256 * 1024
-"""Of a text, a table or a document, from its beginning."""
+"""The number of leading bytes shown in the preview of a text, table or document."""
 INLINE = (("response-content-disposition", "inline"),)
 SHARES = {"3600": "1 hour", "86400": "1 day", "604800": "7 days"}
 LOCKING = ("retain", "hold", "release")
-"""Change a version that stays, and lead back to its page."""
+"""The Object Lock actions, which modify a version in place and redirect back to that version's page."""
 MAX_TAGS = 10
 FIELDS = 5
-"""Empty ones offered for new metadata."""
+"""The number of empty fields offered for new metadata."""
 
 
 class VersionRow(NamedTuple):
@@ -41,7 +41,7 @@ class VersionRow(NamedTuple):
 
 class ObjectView(BucketView):
     shared_seconds = 0
-    """Of the link that was asked for."""
+    """The lifetime of the requested share link, or 0 if none was requested."""
 
     def get(self, request: HttpRequest) -> HttpResponse:
         key, version = self.key_of(request), request.GET.get("version", "")
@@ -97,7 +97,10 @@ class ObjectView(BucketView):
         )
 
     def _preview(self, request: HttpRequest, found: Details, version: str) -> dict[str, Any]:
-        """Where the browser gets it from: the store itself, as a type of which none runs as a page of the console."""
+        """Return the template context for the object's preview, if it has one.
+
+        The browser loads it directly from the store, with a content type that cannot execute as a console page.
+        """
         preview = preview_of(found.key, found.content_type)
         if preview is None or not found.size or (preview.kind == "parquet" and version):
             return {}  # S3 Select knows no versions
@@ -114,7 +117,10 @@ class ObjectView(BucketView):
         return {"preview": preview, "preview_url": url, "text_bytes": TEXT_BYTES, "preview_is_cut": cut}
 
     def _shared_url(self, request: HttpRequest, key: str, version: str) -> str:
-        """For anybody who has it. The origin makes browsers show the object without running it."""
+        """Return the presigned share link, if one was requested.
+
+        Its origin parameter makes browsers display the object without executing it.
+        """
         seconds = self.shared_seconds
         if not seconds:
             return ""
@@ -152,7 +158,7 @@ class ObjectView(BucketView):
         return HttpResponseRedirect(self.address(OBJECT, key=key, version=version if action in LOCKING else ""))
 
     def _change(self, request: HttpRequest, key: str, version: str, action: str) -> str:
-        """What was done, as a sentence."""
+        """Apply an action to the object and return a confirmation message."""
         match action:
             case "tag":
                 details.set_tags(self.objects, key, _pairs(request, "tag"))
@@ -187,7 +193,7 @@ class ObjectView(BucketView):
 
 
 def _properties(found: Details) -> list[tuple[str, str]]:
-    """What it has of that which not every object has."""
+    """Return the label and value of each optional property that the object has."""
     headers = found.headers
     shown = {
         "Type": found.content_type,
@@ -203,6 +209,6 @@ def _properties(found: Details) -> list[tuple[str, str]]:
 
 
 def _pairs(request: HttpRequest, field: str) -> list[tuple[str, str]]:
-    """Of the fields in pairs those that have a name."""
+    """Return the submitted name and value pairs for `field`, skipping those without a name."""
     names, values = request.POST.getlist(f"{field}_name"), request.POST.getlist(f"{field}_value")
     return [(name.strip(), value.strip()) for name, value in zip(names, values, strict=False) if name.strip()]

@@ -1,4 +1,4 @@
-"""What the page's scripts ask for to send files to the store: JSON in, JSON out."""
+"""The JSON endpoint through which the object browser's scripts coordinate uploads to the store."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from dataplane.objects.settings import MAX_OBJECT_BYTES
 
 MAX_KEY_BYTES = 1024
 _AUDITED_STEPS = {"whole": "object.upload", "finish": "object.complete_upload", "cancel": "object.cancel_upload"}
-"""Steps that change an object or end an upload. A script can ask for them without `begin`."""
+"""The audit actions for steps that change an object or end an upload. A script can call them without `begin`."""
 
 
 class UploadView(ScriptView):

@@ -1,4 +1,4 @@
-"""What every page about objects needs: its bucket, and the identity as which a person looks into it."""
+"""Base views of the object browser, which resolve the bucket and the identity that the console user acts as."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ from dataplane.errors import NoSuchResource
 logger = logging.getLogger(__name__)
 
 SESSION_SECONDS = 12 * 3600
-"""Bounds every URL that a page hands out: a film is read by many requests while it plays."""
+"""The lifetime of the key that signs a page's URLs. It must cover the many requests of a playing video."""
 FOLDER, SEARCH = "control_folder", "control_search"
 AS = "as"
-"""The parameter that names the identity; left out for the usual one."""
+"""The query parameter that selects the acting identity. It is omitted for the default identity."""
 
 
 class Crumb(NamedTuple):
@@ -37,12 +37,12 @@ class Crumb(NamedTuple):
 
 
 def may_write(request: HttpRequest) -> bool:
-    """Whether to offer what changes something. Whether it is allowed is for the store to say."""
+    """Return whether the user's role is offered write actions. The store still authorizes each request."""
     return isinstance(request.user, AdminUser) and request.user.changes_objects
 
 
 def store_endpoint(request: HttpRequest, access: StoreAccess) -> str:
-    """URL of the S3 port as this browser reaches it."""
+    """Return the URL at which the user's browser can reach the S3 API."""
     return endpoint_beside(request.get_host(), access)
 
 
@@ -51,7 +51,7 @@ def page_origin(request: HttpRequest) -> str:
 
 
 class BucketView(View):
-    """`answer` does the work; what the store refuses becomes a page that says so."""
+    """The base view for pages about one bucket. It renders errors from the store as an error page."""
 
     admin: ModelAdmin[Any] | None = None
     bucket: Bucket
@@ -94,18 +94,18 @@ class BucketView(View):
 
     @property
     def acting_as(self) -> str:
-        """For the audit trail."""
+        """The name of the acting identity, for the audit trail."""
         return "" if self.identity is None else self.identity.value
 
     def key_of(self, request: HttpRequest) -> str:
-        """Of the object that the page is about."""
+        """Return the object key from the query string. Raises `Http404` if it is missing."""
         key = request.GET.get("key", "")
         if not key:
             raise Http404("The address names no object.")
         return key
 
     def lasting_objects(self, request: HttpRequest, seconds: int) -> BucketObjects:
-        """Its URLs hold for `seconds` at the most."""
+        """Return a client for the bucket whose presigned URLs are valid for at most `seconds`."""
         access = installed().store
         assert access is not None
         assert self.identity is not None
@@ -144,7 +144,7 @@ class BucketView(View):
         )
 
     def crumbs(self, prefix: str) -> list[Crumb]:
-        """From the bucket to the folder, or to the object whose key `prefix` is."""
+        """Return the breadcrumbs for the bucket and for each folder in `prefix`, which may be an object key."""
         crumbs = [Crumb(self.bucket.name, self.address(FOLDER))]
         begin = 0
         while (end := prefix.find(FOLDER_END, begin)) >= 0:
@@ -153,7 +153,7 @@ class BucketView(View):
         return crumbs
 
     def address(self, name: str, **parameters: str) -> str:
-        """Of another page about this bucket, for the same identity."""
+        """Return the URL of another page for this bucket, preserving the acting identity."""
         url = reverse(f"admin:{name}", args=[self.bucket.name])
         if self.identity is not None and self.identity not in self.identities[:1]:
             parameters[AS] = self.identity.value
@@ -162,7 +162,7 @@ class BucketView(View):
 
 
 class ScriptView(BucketView):
-    """Answers scripts of the pages, in JSON."""
+    """The base view for JSON endpoints that the pages' scripts call."""
 
     def refuse(self, request: HttpRequest, status: int, text: str) -> HttpResponse:
         return JsonResponse({"error": text}, status=max(status, HTTPStatus.BAD_REQUEST))
