@@ -1,1 +1,1 @@
-"""The REST API of the control plane. Translates only: every write is a call of `control.services`."""
+"""The REST API of the control plane. It is a thin layer that delegates every write to `control.services`."""

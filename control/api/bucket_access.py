@@ -1,4 +1,4 @@
-"""The objects of a bucket as one identity of its tenant sees them: every answer is the S3 gateway's own."""
+"""Gives REST views access to a bucket's objects through the S3 gateway, acting as an identity of its tenant."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ IDENTITY_HELP: Final = (
 
 
 def identity_of(bucket: Bucket, identity: str) -> Identity:
-    """Return the named identity, or the tenant's usual one if the name is empty. Raises `NoSuchResource`."""
+    """Return the named identity, or the tenant's default one if the name is empty. Raises `NoSuchResource`."""
     if identity:
         return identity_named(bucket.tenant_id, identity)
     if found := identities_of(bucket.tenant_id):
@@ -33,7 +33,10 @@ def identity_of(bucket: Bucket, identity: str) -> Identity:
 
 
 def objects_of(request: Request, bucket: Bucket, identity: str = "", *, seconds: int = SIGNED_SECONDS) -> BucketObjects:
-    """For `seconds`. Raises `NoSuchResource`, `Unavailable`."""
+    """Return a client for the bucket that acts as `identity` and is valid for `seconds`.
+
+    Raises `NoSuchResource` if there is no such identity, and `Unavailable` if this process does not serve objects.
+    """
     deployment = installed()
     if deployment.store is None:
         raise Unavailable("This process does not serve objects.")
@@ -47,7 +50,7 @@ def objects_of(request: Request, bucket: Bucket, identity: str = "", *, seconds:
 
 @contextmanager
 def refusals() -> Iterator[None]:
-    """What the store refuses becomes this API's error, with the same status."""
+    """Translate S3 errors to REST API errors with the same HTTP status."""
     try:
         yield
     except StoreSilent as error:

@@ -1,4 +1,4 @@
-"""What a REST write tells the services about itself: who asks, why, in which request."""
+"""Extracts the actor, reason and request ID of a REST write for the audit trail."""
 
 from __future__ import annotations
 

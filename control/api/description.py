@@ -1,4 +1,4 @@
-"""What the OpenAPI document says of every operation beside its fields: a summary, its errors, examples."""
+"""Adds summaries, error responses and examples to the OpenAPI document."""
 
 from __future__ import annotations
 
@@ -56,13 +56,13 @@ _PROBLEM_TYPE: Final = "application/problem+json"
 
 
 def noun_of(path: str) -> str:
-    """What a path below `/api/v1/` is about: its first part; of IAM the first two."""
+    """Return the resource name in a path below `/api/v1/`: its first segment, or the first two for IAM."""
     first, _, rest = path.strip("/").partition("/")
     return f"{first}/{rest.partition('/')[0]}" if first == "iam" else first
 
 
 class DescribedSchema(AutoSchema):
-    """DRF's DEFAULT_SCHEMA_CLASS."""
+    """The schema class (DRF's DEFAULT_SCHEMA_CLASS) that gives each operation a summary and error responses."""
 
     def get_summary(self) -> str:
         noun = noun_of(re.sub(self.path_prefix, "", self.path))
@@ -109,7 +109,7 @@ class AppReference(OpenApiSerializerFieldExtension):  # type: ignore[no-untyped-
 
 
 def complete(result: dict[str, Any], **_: Any) -> dict[str, Any]:
-    """A hook of drf-spectacular: the errors that operations refer to, and an example for every schema."""
+    """Add the shared error responses and the schema examples. This is a drf-spectacular postprocessing hook."""
     components = result["components"]
     components["responses"] = {
         name: {

@@ -1,4 +1,4 @@
-"""Examples for the OpenAPI document, made of its schemas: one small deployment in which everything fits together."""
+"""Generates the OpenAPI document's examples from its schemas. They all describe one consistent, small deployment."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ _VALUES: Final[dict[str, Any]] = {
     "username": "ada",
     "version": "0.1.0",
 }
-"""By the name of a field."""
+"""The default example values, by field name."""
 
 _POLICY: Final = {
     "Version": "2012-10-17",
@@ -117,7 +117,7 @@ _OF_SCHEMAS: Final[dict[str, dict[str, Any]]] = {
     "UserChange": {"tenant": None},
     "Webhook": {"name": "thumbnails"},
 }  # fmt: skip
-"""By the name of a schema, without what makes it one of a request."""
+"""Example values for specific schemas, keyed by schema name without `Patched`, `Change` and `Request`."""
 
 _WHOLE: Final[dict[str, dict[str, Any]]] = {
     "PatchedBucketChangeRequest": {"public_read": True, "quota_bytes": 1_099_511_627_776},
@@ -134,11 +134,11 @@ _WHOLE: Final[dict[str, dict[str, Any]]] = {
     "RepairRunRequest": {"stores": [0, 1]},
     "SearchRequest": {"bucket": "photos", "prefix": "2026/", "filter": {"size": {"$gte": 1024}}, "limit": 10},
 }
-"""Requests of which people send a part."""
+"""Fixed examples for requests in which clients usually send only some of the fields."""
 
 
 def example_of(name: str, schemas: Schemas) -> Any:
-    """Of the schema `name` of the document's components."""
+    """Return an example for the component schema `name`."""
     if name in _WHOLE:
         return _WHOLE[name]
     schema = schemas[name]

@@ -1,8 +1,7 @@
-"""Filters of listings that mean what they say.
+"""Strict filtering for list endpoints.
 
-A filter that is ignored answers with everything, and what a script does with the answer it does to everything: an
-unknown name and an unclear truth value are refused. Names are those of the fields in the answers, not of the database's
-joins.
+Unknown filters and invalid booleans are rejected, because an ignored filter returns every row and a script might then
+act on all of them. Filters are named after response fields, not database joins.
 """
 
 from __future__ import annotations
@@ -35,7 +34,10 @@ class StrictFilterBackend(DjangoFilterBackend):  # type: ignore[misc]
         return made
 
     def get_filterset(self, request: Request, queryset: Any, view: Any) -> Any:
-        """With its times in UTC: PostgreSQL refuses zones that Python takes."""
+        """Return the filter set with its times converted to UTC.
+
+        PostgreSQL rejects some offsets that Python accepts.
+        """
         made = super().get_filterset(request, queryset, view)
         if made is not None and made.is_valid():
             given = made.form.cleaned_data

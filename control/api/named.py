@@ -1,4 +1,4 @@
-"""Things by the names that people give them: `TENANT/NAME`, as the console and the audit trail write it."""
+"""Looks up resources by `TENANT/NAME`, the notation that the console and the audit trail use."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ else:
 
 
 class NamedLookup(Base):
-    """Mix into a view set whose rows belong to tenants. `lookup_value_regex` is `number_or_name(...)`."""
+    """A view set mixin that finds a tenant's resource by ID or by `TENANT/NAME`.
+
+    Set `lookup_value_regex` to `number_or_name(...)`.
+    """
 
     def get_object(self) -> Any:
         tenant, slash, name = str(self.kwargs["pk"]).partition("/")
@@ -30,12 +33,15 @@ class NamedLookup(Base):
 
 
 def number_or_name(*actions: str, name: str = "[^/]+") -> str:
-    """Ids have no slash. The routes of `actions` lie below that of a row: no name that ends like them is found."""
+    """Return a URL regex that matches an ID or `TENANT/NAME`.
+
+    Names whose last segment is one of `actions` do not match, because they would be ambiguous with the action routes.
+    """
     return rf"[^/.]+|[^/]+/{name}(?<!/{')(?<!/'.join(actions)})"
 
 
 class AppField(serializers.PrimaryKeyRelatedField[App]):
-    """By number, or as `TENANT/NAME`; replies have the number."""
+    """A reference to an app, given as its ID or as `TENANT/NAME`. Responses contain the ID."""
 
     def to_internal_value(self, data: Any) -> Any:
         if not isinstance(data, str) or "/" not in data:

@@ -1,4 +1,4 @@
-"""Cursor pagination for every listing: stable while rows come and go, one index range a page."""
+"""Cursor pagination for list endpoints. It is stable under concurrent changes and reads one index range per page."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from rest_framework.pagination import CursorPagination
 
 
 class IdPagination(CursorPagination):
-    """Oldest first."""
+    """Cursor pagination by ID, oldest first."""
 
     page_size = 100
     max_page_size = 1000

@@ -1,4 +1,4 @@
-"""Request bodies as programs send them that read them from people's files."""
+"""Parses JSON request bodies in the encodings that text editors use for files."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from rest_framework.parsers import JSONParser
 
 
 class SavedJSONParser(JSONParser):
-    """JSON in UTF-8, also behind a byte-order mark, or in UTF-16: as Windows saves it."""
+    """A JSON parser that also accepts a byte-order mark and UTF-16, which are common in files saved on Windows."""
 
     def parse(self, stream: Any, media_type: str | None = None, parser_context: Mapping[str, Any] | None = None) -> Any:
         data = stream.read()

@@ -1,4 +1,4 @@
-"""Who may use the REST API: signed-in people, by role. Apps use S3 and gRPC, not this."""
+"""Role-based permissions for the REST API. It is for console users, while apps use S3 and gRPC."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class OfWholeDeployment(BasePermission):
-    """Replies are about all tenants: whoever looks after one of them has the console."""
+    """Allows only deployment-wide roles, because responses cover all tenants. Tenant admins use the console."""
 
     message = "Permission denied: your role TenantAdmin is for the console only. Ask a SuperAdmin."
 
@@ -25,7 +25,7 @@ class OfWholeDeployment(BasePermission):
 
 
 class ByRole(BasePermission):
-    """A super admin may do everything, a viewer may read."""
+    """Allows super admins to do everything, and read-only viewers to read."""
 
     message = "Permission denied: your role ReadOnlyViewer is read-only. Ask a SuperAdmin."
 

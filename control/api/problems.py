@@ -1,4 +1,4 @@
-"""Errors as `application/problem+json` (RFC 9457): the one translation of domain errors for this wire."""
+"""Translates errors to `application/problem+json` responses (RFC 9457) for the REST API."""
 
 from __future__ import annotations
 
@@ -52,12 +52,15 @@ def status_of(error: errors.DomainError) -> int:
 
 
 def slug_of(error_name: str) -> str:
-    """`BucketNotEmpty` -> `bucket-not-empty`: stable, for programs to compare."""
+    """Return the stable, machine-readable slug of an error name, such as `bucket-not-empty` for `BucketNotEmpty`."""
     return re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "-", error_name).lower()
 
 
 def handle(error: Exception, context: dict[str, Any]) -> Response | None:
-    """DRF's EXCEPTION_HANDLER. None lets Django log the traceback and ask `server_error`."""
+    """Convert an exception to a problem response. This is DRF's EXCEPTION_HANDLER.
+
+    Return None for unexpected errors, so that Django logs the traceback and calls `server_error`.
+    """
     if isinstance(error, OperationalError | InterfaceError):
         logger.warning(
             "A request found no database: %s", error, extra={"request_id": request_id_of(context["request"])}
@@ -84,7 +87,7 @@ def handle(error: Exception, context: dict[str, Any]) -> Response | None:
 
 
 def server_error(request: HttpRequest) -> HttpResponse:
-    """Django's `handler500`: a problem for programs, a page for people."""
+    """Return a problem document for API requests and an HTML page otherwise. This is Django's `handler500`."""
     if not request.path_info.startswith(_ROOT):
         return defaults.server_error(request)
     code = status.HTTP_500_INTERNAL_SERVER_ERROR

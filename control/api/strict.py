@@ -1,4 +1,8 @@
-"""Requests that mean what they say: a field that does not exist is refused with its name."""
+"""Rejects unknown fields in requests and names them in the error.
+
+Mix `StrictFields` into a request serializer before its base class. Serializers without a docstring publish the mixin's
+in the OpenAPI document.
+"""
 
 from __future__ import annotations
 
@@ -8,14 +12,14 @@ from typing import Any, ClassVar
 from rest_framework.exceptions import ValidationError
 
 REPORTED = 20
-"""Unknown fields at the most."""
+"""The maximum number of unknown fields listed in an error."""
 
 
 class StrictFields:
-    """Mix into the serializer of a request, before its base. What replies have may be sent back: it is ignored."""
+    """Unknown fields in a request are rejected. Read-only fields are ignored, so a response can be sent back."""
 
     ignored: ClassVar[frozenset[str]] = frozenset()
-    """Fields of the resource that have no effect in this request."""
+    """The fields of the resource that this request accepts but ignores."""
 
     def to_internal_value(self, data: Any) -> Any:
         if isinstance(data, Mapping):

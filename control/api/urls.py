@@ -1,4 +1,4 @@
-"""The routes of `/api/v1/`, its OpenAPI document and the page to read it."""
+"""The routes of `/api/v1/`, including its OpenAPI document and documentation page."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ router.register("logs", LogLineViewSet, basename="log")
 
 @extend_schema(summary="Get a token for a user name and password", auth=[])
 class TokenView(ObtainAuthToken):
-    """The token goes into `Authorization: Token ...`; it acts with its user's role."""
+    """Exchange a user name and password for a token with that user's role. Send it as `Authorization: Token ...`."""
 
     parser_classes = (SavedJSONParser, FormParser)
 
@@ -73,7 +73,7 @@ class TokenView(ObtainAuthToken):
 
 
 class NothingView(APIView):
-    """Any other path, answered in the form of all errors."""
+    """A catch-all view that responds to unknown paths with a 404 problem document."""
 
     schema = None
 

@@ -1,1 +1,1 @@
-"""Version 1: one module a resource, each with its serializers and its viewset."""
+"""Version 1 of the REST API. Each module contains the serializers and views of one resource."""

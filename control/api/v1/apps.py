@@ -1,4 +1,4 @@
-"""Apps, their credentials and their grants."""
+"""REST endpoints for apps, credentials and grants."""
 
 from __future__ import annotations
 
@@ -50,7 +50,10 @@ class AppChangeSerializer(StrictFields, serializers.ModelSerializer[App]):
 
 
 class AppViewSet(NamedLookup, viewsets.ModelViewSet[App]):
-    """The response to creating an app has its first credential. It has no permissions until some are granted."""
+    """Apps are the identities with which programs access the store.
+
+    Creating an app returns its first credential. A new app has no permissions until you grant some.
+    """
 
     queryset = App.objects.select_related("tenant")
     lookup_value_regex = number_or_name("reset-secret")
@@ -71,7 +74,7 @@ class AppViewSet(NamedLookup, viewsets.ModelViewSet[App]):
     @extend_schema(request=None, responses=IssuedCredentialSerializer)
     @action(detail=True, methods=["post"], url_path="reset-secret")
     def reset_secret(self, request: Request, pk: str | None = None) -> Response:
-        """Replaces the secret of the app's only credential; the old one is refused within a second."""
+        """Replace the secret of the app's only credential. The old secret stops working within a second."""
         issued = apps.reset_secret(self.get_object(), key_ring=installed().key_ring, origin=origin_of(request))
         return Response(shown_once(issued))
 
@@ -102,7 +105,7 @@ class CredentialSerializer(StrictFields, serializers.ModelSerializer[Credential]
 
 
 class CredentialViewSet(viewsets.ModelViewSet[Credential]):
-    """Keys of apps. Secrets are shown only when created or reset."""
+    """Credentials are the access keys of apps. A secret is shown only when it is created or reset."""
 
     queryset = Credential.objects.select_related("app__tenant")
     serializer_class = CredentialSerializer
@@ -124,7 +127,7 @@ class CredentialViewSet(viewsets.ModelViewSet[Credential]):
     @extend_schema(request=None, responses=IssuedCredentialSerializer)
     @action(detail=True, methods=["post"], url_path="reset-secret")
     def reset_secret(self, request: Request, access_key: str | None = None) -> Response:
-        """Replaces the secret of a credential; the old one is refused within a second."""
+        """Replace the secret of a credential. The old secret stops working within a second."""
         issued = credentials.reset_secret(self.get_object(), key_ring=installed().key_ring, origin=origin_of(request))
         return Response(shown_once(issued))
 
@@ -153,7 +156,7 @@ class GrantSerializer(StrictFields, serializers.ModelSerializer[Grant]):
 
 
 class GrantViewSet(mixins.CreateModelMixin, mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[Grant]):
-    """Permissions of apps. Changes apply on every worker within a second."""
+    """Grants give permissions to apps. Changes take effect on every worker within a second."""
 
     queryset = Grant.objects.select_related("app__tenant")
     serializer_class = GrantSerializer
@@ -176,7 +179,7 @@ class GrantViewSet(mixins.CreateModelMixin, mixins.DestroyModelMixin, viewsets.R
 
 @extend_schema(deprecated=True)
 class OlderGrantViewSet(GrantViewSet):
-    """As `/api/v1/grants/`, by its first name."""
+    """This is a deprecated alias of `/api/v1/grants/`."""
 
 
 def shown_once(issued: IssuedCredential) -> dict[str, Any]:

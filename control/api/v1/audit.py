@@ -1,4 +1,4 @@
-"""The audit trail: who changed what, when and why. Read only, newest first."""
+"""Read-only REST endpoints for the audit trail, which lists changes newest first."""
 
 from __future__ import annotations
 

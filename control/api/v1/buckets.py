@@ -1,4 +1,4 @@
-"""Buckets: where they live, whose they are, who may read them. Their objects are the S3 API's business."""
+"""REST endpoints for buckets and their region, owner and access settings. Object data goes through the S3 API."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _FIELDS = [
 
 
 class UsageFields(serializers.Serializer[Any]):
-    """Null: not known here, as of a bucket of another region."""
+    """The usage of a bucket. The values are null if they are unknown, for example for a bucket in another region."""
 
     stored_bytes = serializers.IntegerField(
         source="usage.bytes", read_only=True, allow_null=True, default=None, help_text="Of all versions."
@@ -71,11 +71,11 @@ class BucketChangeSerializer(StrictFields, UsageFields, serializers.ModelSeriali
 
 
 class BucketViewSet(viewsets.ModelViewSet[Bucket]):
-    """`public_read` allows anonymous reads of the bucket's objects, `relations` what relationships of its tenant allow.
-    Only empty buckets can be deleted.
+    """Buckets hold a tenant's objects in one region. Only empty buckets can be deleted.
 
-    `quota_bytes` and `quota_objects` limit its size; null: unlimited. `profile` is its erasure coding profile,
-    such as `4+2`; empty: chosen by the number of stores.
+    `public_read` allows anonymous reads of the objects, and `relations` lets the tenant's relationships grant access.
+    `quota_bytes` and `quota_objects` limit the bucket's size, and null means unlimited. `profile` is the erasure coding
+    profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
     """
 
     queryset = Bucket.objects.select_related("tenant", "region").annotate(relations=governed_buckets.IS_ON)
@@ -103,13 +103,13 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
     @extend_schema(parameters=[ObjectsQuerySerializer], responses=FolderSerializer, operation_id="objects_list")
     @action(detail=True, pagination_class=None, filter_backends=[])
     def objects(self, request: Request, name: str | None = None) -> Response:
-        """Lists the objects and folders in a folder of the bucket."""
+        """List the objects and subfolders in a folder of the bucket."""
         return Response(list_folder(request, self.get_object()))
 
     @extend_schema(request=PresignSerializer, responses=PresignedSerializer, operation_id="objects_presign")
     @action(detail=True, methods=["post"], filter_backends=[])
     def presign(self, request: Request, name: str | None = None) -> Response:
-        """Makes a URL that reads, writes or deletes one object without a key, until it expires."""
+        """Create a presigned URL. It reads, writes or deletes one object without credentials until it expires."""
         return Response(presigned_url(request, self.get_object()))
 
     def perform_create(self, serializer: serializers.BaseSerializer[Bucket]) -> None:

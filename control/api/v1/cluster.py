@@ -1,4 +1,4 @@
-"""How the cluster stands, and the switch that pauses healing."""
+"""REST endpoints for the cluster status and for pausing and resuming repairs."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class ClusterNodeSerializer(serializers.Serializer[Any]):
 
 
 class RedundancySerializer(serializers.Serializer[Any]):
-    """Objects, and parts of large ones."""
+    """The number of objects with reduced redundancy. Each part of a large object counts separately."""
 
     degraded = serializers.IntegerField(
         help_text="Degraded (under-replicated): shards are lost or on unreachable stores."
@@ -82,7 +82,7 @@ class RoomSerializer(serializers.Serializer[Any]):
 
 
 class UnusualStoresSerializer(serializers.Serializer[Any]):
-    """Numbers of stores."""
+    """The stores that are full, unavailable, being removed or read-only, identified by store number."""
 
     full = serializers.ListField(child=serializers.IntegerField())
     away = serializers.ListField(child=serializers.IntegerField())
@@ -137,7 +137,7 @@ class PauseSerializer(serializers.Serializer[Any]):
 
 
 class ClusterView(APIView):
-    """The nodes of the region, the progress of repairs and rebalancing, and problems."""
+    """Show the cluster status. It covers the region's nodes, repair and rebalancing progress, and any problems."""
 
     @extend_schema(responses=ClusterStatusSerializer, operation_id="cluster_retrieve")
     def get(self, request: Request) -> Response:
@@ -145,7 +145,7 @@ class ClusterView(APIView):
 
 
 class HealingPauseView(APIView):
-    """Pauses all repairs, drains and rebalancing of the region, within seconds."""
+    """Pause all repairs, drains and rebalancing in the region. This takes effect within seconds."""
 
     @extend_schema(request=None, responses=PauseSerializer, operation_id="repair_pause")
     def post(self, request: Request) -> Response:
@@ -154,7 +154,7 @@ class HealingPauseView(APIView):
 
 
 class HealingResumeView(APIView):
-    """Resumes repairs, drains and rebalancing."""
+    """Resume repairs, drains and rebalancing."""
 
     @extend_schema(request=None, responses=PauseSerializer, operation_id="repair_resume")
     def post(self, request: Request) -> Response:

@@ -1,4 +1,4 @@
-"""Named encryption keys of tenants (SSE-KMS). What they are made of is never shown."""
+"""REST endpoints for tenants' named encryption keys (SSE-KMS). Key material is never returned."""
 
 from __future__ import annotations
 
@@ -39,7 +39,10 @@ class EncryptionKeyChangeSerializer(StrictFields, serializers.ModelSerializer[En
 
 
 class EncryptionKeyViewSet(NamedLookup, viewsets.ModelViewSet[EncryptionKey]):
-    """Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent."""
+    """Encryption keys are a tenant's named keys for SSE-KMS.
+
+    Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent.
+    """
 
     queryset = EncryptionKey.objects.select_related("tenant")
     lookup_value_regex = number_or_name("rotate", name=".+")
@@ -68,6 +71,6 @@ class EncryptionKeyViewSet(NamedLookup, viewsets.ModelViewSet[EncryptionKey]):
     @extend_schema(request=None, responses=EncryptionKeySerializer)
     @action(detail=True, methods=["post"])
     def rotate(self, request: Request, pk: str | None = None) -> Response:
-        """Rotates the key: new objects use a new version of it, existing ones stay readable."""
+        """Rotate the key. New objects use a new key version, and existing objects remain readable."""
         key = encryption_keys.rotate(self.get_object(), key_ring=installed().key_ring, origin=origin_of(request))
         return Response(EncryptionKeySerializer(key).data)

@@ -1,4 +1,4 @@
-"""Recent log lines of all nodes of the region."""
+"""The REST endpoint for recent log lines of all nodes in the region."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from dataplane.metadata.models.trace import LogLineRow
 
 
 class ForSuperAdmins(BasePermission):
-    """Names of all tenants stand in log lines."""
+    """Allows only super admins, because log lines contain names from all tenants."""
 
     message = "Permission denied: logs are for the role SuperAdmin."
 
@@ -46,7 +46,7 @@ class LogLineSerializer(serializers.ModelSerializer[LogLineRow]):
 
 
 class LogLineViewSet(mixins.ListModelMixin, viewsets.GenericViewSet[LogLineRow]):
-    """What the nodes report, newest first; `anvil trace` shows requests."""
+    """The log lines of the region's nodes, newest first. Use `anvil trace` to see individual requests."""
 
     queryset = LogLineRow.objects.none()
     serializer_class = LogLineSerializer
@@ -64,5 +64,5 @@ class LogLineViewSet(mixins.ListModelMixin, viewsets.GenericViewSet[LogLineRow])
 
     @extend_schema(parameters=[LogQuerySerializer])
     def list(self, request: Request, *args: Any, **kwargs: Any) -> Response:
-        """Lists recent log lines of all nodes, newest first."""
+        """List recent log lines of all nodes, newest first."""
         return super().list(request, *args, **kwargs)

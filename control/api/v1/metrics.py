@@ -1,4 +1,4 @@
-"""The metrics of the node that answers, for programs that do not read Prometheus's text."""
+"""The REST endpoint that returns a node's metrics as JSON, for clients that cannot parse the Prometheus format."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class MetricSerializer(serializers.Serializer[Any]):
 
 
 class MetricsView(APIView):
-    """Metrics of the node that answers, as its page `/metrics` has them for Prometheus."""
+    """List the metrics of the responding node. These are the values that its `/metrics` page exposes to Prometheus."""
 
     @extend_schema(
         parameters=[MetricsQuerySerializer], responses=MetricSerializer(many=True), operation_id="metrics_list"
@@ -64,5 +64,5 @@ class MetricsView(APIView):
 
 
 def _finite(value: float) -> float | None:
-    """JSON has no others."""
+    """Return the value, or None for NaN and infinity, which JSON cannot represent."""
     return value if isfinite(value) else None

@@ -1,4 +1,4 @@
-"""Objects of a bucket: folders as the console shows them, and URLs by which programs read and write the objects."""
+"""Implements the REST actions that list a bucket's folders and create presigned URLs."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from control.objects import trail
 from control.objects.port import endpoint_beside
 
 PRESIGNED_LIMIT_SECONDS: Final = 7 * 86400
-"""As on AWS."""
+"""The maximum lifetime of a presigned URL, which is the same as on AWS."""
 
 
 class ObjectsQuerySerializer(StrictFields, serializers.Serializer[Any]):

@@ -1,4 +1,4 @@
-"""Regions, and what stands in them: cells, nodes and stores, which register themselves."""
+"""REST endpoints for regions and for the cells, nodes and stores that register themselves in them."""
 
 from __future__ import annotations
 
@@ -28,7 +28,10 @@ class RegionSerializer(StrictFields, serializers.ModelSerializer[Region]):
 
 
 class RegionViewSet(mixins.CreateModelMixin, mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[Region]):
-    """Create a region before its first node starts, and delete it after its last one was removed."""
+    """A region is a group of nodes that share a regional database.
+
+    Create it before its first node starts, and delete it after its last node has been removed.
+    """
 
     queryset = Region.objects.all()
     serializer_class = RegionSerializer
@@ -51,7 +54,7 @@ class CellSerializer(serializers.ModelSerializer[Cell]):
 
 
 class CellViewSet(viewsets.ReadOnlyModelViewSet[Cell]):
-    """Failure domains: nodes of one cell are expected to fail together."""
+    """Cells are failure domains: the nodes in one cell are expected to fail together."""
 
     queryset = Cell.objects.select_related("region")
     serializer_class = CellSerializer
@@ -77,7 +80,7 @@ class RemovalSerializer(StrictFields, serializers.Serializer[Any]):
 
 
 class NodeViewSet(viewsets.ReadOnlyModelViewSet[Node]):
-    """All registered nodes. Their membership state and data: `/api/v1/cluster/`."""
+    """Nodes are the registered servers. See `/api/v1/cluster/` for their membership state and stored data."""
 
     queryset = Node.objects.select_related("region", "cell")
     serializer_class = NodeSerializer
@@ -88,7 +91,7 @@ class NodeViewSet(viewsets.ReadOnlyModelViewSet[Node]):
     @extend_schema(request=RemovalSerializer, responses=NodeSerializer)
     @action(detail=True, methods=["post"])
     def drain(self, request: Request, node_id: str | None = None) -> Response:
-        """Drains (decommissions) the node: its shards move to other nodes while it keeps serving."""
+        """Drain (decommission) the node. Its shards move to other nodes while it continues to serve requests."""
         given = RemovalSerializer(data=request.data)
         given.is_valid(raise_exception=True)
         node = node_life.drain(self.get_object(), force=given.validated_data["force"], origin=origin_of(request))
@@ -97,13 +100,13 @@ class NodeViewSet(viewsets.ReadOnlyModelViewSet[Node]):
     @extend_schema(request=None, responses=NodeSerializer)
     @action(detail=True, methods=["post"])
     def keep(self, request: Request, node_id: str | None = None) -> Response:
-        """Cancels a drain, or takes back a removed node; shards return to it by rebalancing."""
+        """Cancel a drain, or reinstate a removed node. Rebalancing moves shards back to it."""
         return Response(NodeSerializer(node_life.cancel_drain(self.get_object(), origin=origin_of(request))).data)
 
     @extend_schema(request=None, responses=NodeSerializer)
     @action(detail=True, methods=["post"])
     def remove(self, request: Request, node_id: str | None = None) -> Response:
-        """Removes a drained node, which then refuses to start; 409 while it still has shards."""
+        """Remove a drained node. It then refuses to start. The request fails with 409 while the node has shards."""
         return Response(NodeSerializer(node_life.remove(self.get_object(), origin=origin_of(request))).data)
 
 
@@ -147,7 +150,7 @@ class StoreSerializer(StrictFields, serializers.ModelSerializer[Store]):
 
 
 class StoreViewSet(mixins.UpdateModelMixin, viewsets.ReadOnlyModelViewSet[Store]):
-    """Data paths of nodes; `number` is what the metadata of objects records."""
+    """Stores are the storage paths of nodes. Object metadata refers to a store by its `number`."""
 
     queryset = Store.objects.select_related("region", "node")
     serializer_class = StoreSerializer
@@ -169,7 +172,7 @@ class StoreViewSet(mixins.UpdateModelMixin, viewsets.ReadOnlyModelViewSet[Store]
     @extend_schema(request=RemovalSerializer, responses=StoreSerializer)
     @action(detail=True, methods=["post"])
     def remove(self, request: Request, store_id: str | None = None) -> Response:
-        """Removes the store: its shards move to others, and it is `removed` once none is left."""
+        """Remove the store. Its shards move to other stores, and its state becomes `removed` once it is empty."""
         given = RemovalSerializer(data=request.data)
         given.is_valid(raise_exception=True)
         store = stores.begin_removal(self.get_object(), force=given.validated_data["force"], origin=origin_of(request))
@@ -178,6 +181,6 @@ class StoreViewSet(mixins.UpdateModelMixin, viewsets.ReadOnlyModelViewSet[Store]
     @extend_schema(request=None, responses=StoreSerializer)
     @action(detail=True, methods=["post"])
     def keep(self, request: Request, store_id: str | None = None) -> Response:
-        """Cancels a removal; shards that have moved stay where they are."""
+        """Cancel the removal of a store. Shards that have already moved stay where they are."""
         store = stores.cancel_removal(self.get_object(), origin=origin_of(request))
         return Response(StoreSerializer(store).data)

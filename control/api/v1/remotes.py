@@ -1,4 +1,4 @@
-"""Remotes: S3 endpoints elsewhere, to which buckets can be replicated."""
+"""REST endpoints for remotes, the external S3 endpoints to which buckets can be replicated."""
 
 from __future__ import annotations
 
@@ -40,7 +40,10 @@ class RemoteChangeSerializer(RemoteSerializer):
 
 
 class RemoteViewSet(NamedLookup, viewsets.ModelViewSet[Remote]):
-    """Replication rules name them as `arn:minio:replication::NAME:BUCKET`."""
+    """Remotes are external S3 endpoints for replication.
+
+    Rules refer to them as `arn:minio:replication::NAME:BUCKET`.
+    """
 
     queryset = Remote.objects.select_related("tenant")
     lookup_value_regex = number_or_name()

@@ -1,4 +1,4 @@
-"""The state of repair in this node's region, and asking for a look at everything."""
+"""REST endpoints that report the repair status of this node's region and start scans."""
 
 from __future__ import annotations
 
@@ -123,7 +123,7 @@ class RepairRunAnswerSerializer(serializers.Serializer[Any]):
 
 
 class RepairView(APIView):
-    """Stores, their scans, pending repairs, and what needs an operator."""
+    """Show the repair status. It covers stores, their scans, pending repairs and problems that need an operator."""
 
     @extend_schema(responses=RepairStatusSerializer, operation_id="repair_retrieve")
     def get(self, request: Request) -> Response:
@@ -131,7 +131,7 @@ class RepairView(APIView):
 
 
 class RepairRunView(APIView):
-    """Starts scrubs and the scans for missing shards and orphan files now; damage is repaired."""
+    """Start scrubs and the scans for missing shards and orphan files. Any damage that they find is repaired."""
 
     @extend_schema(
         request=RepairRunSerializer,

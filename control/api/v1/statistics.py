@@ -1,4 +1,4 @@
-"""Requests, latency and capacity over time, as the charts of the console show them."""
+"""The REST endpoint for the request, latency and capacity history that the console's charts show."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class StatisticsSerializer(serializers.Serializer[Any]):
 
 
 class StatisticsView(APIView):
-    """Of the node's region, or of one bucket, tenant or node in it."""
+    """Return the statistics of the node's region, or of one bucket, tenant or node in it."""
 
     @extend_schema(
         summary="Requests, latency and capacity over time",

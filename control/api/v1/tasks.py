@@ -1,4 +1,4 @@
-"""Background tasks and leases of the region that this node serves."""
+"""REST endpoints for the background tasks and leases of this node's region."""
 
 from __future__ import annotations
 
@@ -60,12 +60,12 @@ class TaskViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[TaskRo
 
     @extend_schema(parameters=[STATE])
     def list(self, request: Request, *args: Any, **kwargs: Any) -> Response:
-        """Oldest first."""
+        """List background tasks, oldest first."""
         return super().list(request, *args, **kwargs)
 
     @extend_schema(parameters=[FORCE])
     def destroy(self, request: Request, *args: Any, **kwargs: Any) -> Response:
-        """Discards a dead task; its work is never done."""
+        """Discard a task that has failed permanently. Its work will not be done."""
         return super().destroy(request, *args, **kwargs)
 
     def perform_destroy(self, instance: TaskRow) -> None:
@@ -75,13 +75,13 @@ class TaskViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[TaskRo
     @extend_schema(request=None, responses=TaskSerializer)
     @action(detail=True, methods=["post"])
     def requeue(self, request: Request, pk: str) -> Response:
-        """Retries the task now; the response is the task that does the work."""
+        """Retry the task now. The response describes the task that will do the work."""
         return Response(self.get_serializer(tasks.requeue(int(pk), origin=origin_of(request))).data)
 
     @extend_schema(request=KindSerializer, responses=RequeuedTasksSerializer, operation_id="tasks_requeue_kind")
     @action(detail=False, methods=["post"], url_path="requeue", url_name="requeue-kind")
     def requeue_kind(self, request: Request) -> Response:
-        """Retries all dead tasks of a kind, at most 10,000 at once."""
+        """Retry the permanently failed tasks of one kind. A request retries at most 10,000."""
         asked = KindSerializer(data=request.data)
         asked.is_valid(raise_exception=True)
         count = tasks.requeue_dead(asked.validated_data["kind"], origin=origin_of(request))
@@ -100,7 +100,7 @@ class LeaseSerializer(serializers.ModelSerializer[LeaseRow]):
 
 
 class LeaseViewSet(viewsets.ReadOnlyModelViewSet[LeaseRow]):
-    """Leases of the region's periodic jobs: holder, expiry and progress."""
+    """Leases assign the region's periodic jobs to nodes. Each shows its holder, expiry time and progress."""
 
     queryset = LeaseRow.objects.all()
     serializer_class = LeaseSerializer

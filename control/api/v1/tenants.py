@@ -1,4 +1,4 @@
-"""Tenants: the boundary of isolation."""
+"""REST endpoints for tenants."""
 
 from __future__ import annotations
 
@@ -43,10 +43,10 @@ class TenantChangeSerializer(StrictFields, serializers.ModelSerializer[Tenant]):
 
 
 class TenantViewSet(viewsets.ModelViewSet[Tenant]):
-    """Disabling a tenant disables all its credentials within a second and keeps its data.
+    """Tenants are isolated accounts. Disabling one disables its credentials within a second and retains its data.
 
-    `quota_bytes` and `quota_objects` limit all its buckets together, the other limits
-    are rates per node; null: unlimited.
+    `quota_bytes` and `quota_objects` limit all of its buckets together. The rate limits apply per node. Null means
+    unlimited.
     """
 
     queryset = Tenant.objects.all()

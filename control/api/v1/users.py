@@ -1,4 +1,4 @@
-"""People who sign in to the console and this API."""
+"""REST endpoints for console users."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from control.services.accounts import admin_users
 
 
 def _tenant_field() -> serializers.Field[Any, Any, Any, Any]:
-    """By its name."""
+    """Return an optional serializer field that refers to a tenant by name."""
     options: dict[str, Any] = {"required": False, "allow_null": True, "help_text": "Of a `TenantAdmin`."}
     return serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all(), **options)
 
@@ -50,7 +50,7 @@ class PasswordSerializer(StrictFields, serializers.Serializer[Any]):
 
 
 class UserViewSet(viewsets.ModelViewSet[AdminUser]):
-    """The last active super admin can be neither deleted nor demoted."""
+    """Console users sign in to the console and this API. The last active super admin cannot be deleted or demoted."""
 
     queryset = AdminUser.objects.select_related("tenant")
     lookup_field = "username"
@@ -90,7 +90,7 @@ class UserViewSet(viewsets.ModelViewSet[AdminUser]):
     @extend_schema(request=PasswordSerializer, responses={204: None})
     @action(detail=True, methods=["post"], url_path="set-password")
     def set_password(self, request: Request, username: str | None = None) -> Response:
-        """Sets a new password; the user's sessions and token end."""
+        """Set a new password. This ends the user's sessions and revokes the user's token."""
         given = PasswordSerializer(data=request.data)
         given.is_valid(raise_exception=True)
         admin_users.set_password(

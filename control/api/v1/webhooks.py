@@ -1,4 +1,4 @@
-"""Webhooks: where event notifications of buckets can be sent."""
+"""REST endpoints for webhooks, which receive bucket event notifications."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class WebhookChangeSerializer(StrictFields, serializers.ModelSerializer[Webhook]
 
 
 class WebhookViewSet(NamedLookup, viewsets.ModelViewSet[Webhook]):
-    """Buckets name them as `arn:aws:sns:REGION:TENANT:NAME` in their notification configurations."""
+    """Webhooks receive bucket events. Notification configurations refer to them as `arn:aws:sns:REGION:TENANT:NAME`."""
 
     queryset = Webhook.objects.select_related("tenant")
     lookup_value_regex = number_or_name("reset-secret")
@@ -78,7 +78,7 @@ class WebhookViewSet(NamedLookup, viewsets.ModelViewSet[Webhook]):
     @extend_schema(request=None, responses=IssuedWebhookSerializer)
     @action(detail=True, methods=["post"], url_path="reset-secret")
     def reset_secret(self, request: Request, pk: str | None = None) -> Response:
-        """Replaces the secret; later messages are signed with the new one."""
+        """Replace the webhook's secret. Later messages are signed with the new one."""
         issued = webhooks.reset_secret(self.get_object(), key_ring=installed().key_ring, origin=origin_of(request))
         return Response(_shown_once(issued))
 

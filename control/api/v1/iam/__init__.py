@@ -1,1 +1,1 @@
-"""IAM's users, groups, roles and managed policies, changed by the functions of the IAM protocol and the console."""
+"""REST endpoints for IAM users, groups, roles and policies. They share services with the IAM API and the console."""

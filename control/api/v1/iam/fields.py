@@ -1,4 +1,4 @@
-"""Fields that IAM's resources share: policy documents as JSON, tags, and managed policies by their names."""
+"""Serializer fields shared by the IAM resources: policy documents, tags and managed policy names."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _OBJECT = {"type": "object", "additionalProperties": {}}
 
 @extend_schema_field(_OBJECT)
 class DocumentField(serializers.Field[str, Any, Any, Any]):
-    """A policy's JSON, kept as text."""
+    """A policy document, which is a JSON object in the API and is stored as text."""
 
     def to_internal_value(self, data: Any) -> str:
         if not isinstance(data, dict):
@@ -30,14 +30,14 @@ class DocumentField(serializers.Field[str, Any, Any, Any]):
 
 @extend_schema_field({"type": "object", "additionalProperties": _OBJECT})
 class InlinePolicies(serializers.Field[Any, Any, Any, Any]):
-    """The documents by their names."""
+    """The inline policy documents, keyed by policy name."""
 
     def to_representation(self, value: Any) -> dict[str, Any]:
         return {policy.name: json.loads(policy.text) for policy in value.all()}
 
 
 class PolicyName(serializers.CharField):
-    """A managed policy as `TENANT/NAME`; AWS's own are `aws/NAME`."""
+    """The name of a managed policy: `TENANT/NAME`, or `aws/NAME` for an AWS managed policy."""
 
     def to_representation(self, value: Any) -> str:
         return scope.label(value)

@@ -1,4 +1,4 @@
-"""Groups of IAM's users."""
+"""REST endpoints for IAM groups."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class MemberSerializer(StrictFields, serializers.Serializer[Any]):
 
 
 class IamGroupViewSet(OwnerViewSet):
-    """What the policies of a group say, they say of each of its users: `iam/users/?tenant=acme&group=developers`."""
+    """An IAM group applies its policies to each member. List members with `iam/users/?tenant=acme&group=developers`."""
 
     queryset = IamGroup.objects.select_related("tenant").prefetch_related("policies__tenant", "inline_policies")
     serializer_class = IamGroupSerializer
@@ -71,7 +71,7 @@ class IamGroupViewSet(OwnerViewSet):
     @extend_schema(request=MemberSerializer)
     @action(detail=True, methods=["post"], url_path="add-user")
     def add_user(self, request: Request, pk: str | None = None) -> Response:
-        """Adds a user to the group."""
+        """Add a user to the group."""
         group = self.get_object()
         groups.add(group, _user_of(group, request), origin=origin_of(request))
         return Response(self.get_serializer(group).data)
@@ -79,13 +79,13 @@ class IamGroupViewSet(OwnerViewSet):
     @extend_schema(request=MemberSerializer)
     @action(detail=True, methods=["post"], url_path="remove-user")
     def remove_user(self, request: Request, pk: str | None = None) -> Response:
-        """Removes a user from the group."""
+        """Remove a user from the group."""
         group = self.get_object()
         groups.remove(group, _user_of(group, request), origin=origin_of(request))
         return Response(self.get_serializer(group).data)
 
 
 def _user_of(group: IamGroup, request: Request) -> App:
-    """Raises `NoSuchResource`."""
+    """Return the user that the request names in the group's tenant. Raises `NoSuchResource` if there is none."""
     name = given_in(MemberSerializer, request)["user"]
     return scope.named(group.tenant.apps.exclude(name=ROOT_APP), "user", name)

@@ -1,4 +1,4 @@
-"""What IAM's users, groups and roles have in common: their policies."""
+"""The serializers and policy actions that IAM users, groups and roles share."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from control.services.iam import managed, owned, scope
 from control.services.origin import Origin
 
 TENANT: Any = serializers.SlugRelatedField[Tenant](slug_field="name", read_only=True)
-"""Of a row that is there: it stays where it is."""
+"""The read-only tenant field for updates, because a resource cannot move to another tenant."""
 POLICY_ACTIONS: Final = ("attach-policy", "detach-policy", "put-inline-policy", "delete-inline-policy")
 COMMON_FIELDS: Final = ["id", "tenant", "name", "path", "policies", "inline_policies", "created_at"]
 FILTERS: Final[dict[str, list[str]]] = {"tenant__name": ["exact"], "name": ["exact", "startswith"]}
@@ -33,7 +33,7 @@ class OwnerSerializer(StrictFields, serializers.ModelSerializer[Any]):
 
 
 class LimitedSerializer(OwnerSerializer):
-    """Of users and roles."""
+    """An IAM user or role, which can have tags and a permissions boundary."""
 
     tags = TagsField(default=dict)
     permissions_boundary = PolicyName(
@@ -66,7 +66,7 @@ class OwnerViewSet(NamedLookup, viewsets.ModelViewSet[Any]):
     @extend_schema(request=PolicyNameSerializer)
     @action(detail=True, methods=["post"], url_path="attach-policy")
     def attach_policy(self, request: Request, pk: str | None = None) -> Response:
-        """Attaches a managed policy."""
+        """Attach a managed policy."""
         row = self.get_object()
         policy = managed.called(row.tenant, given_in(PolicyNameSerializer, request)["policy"])
         owned.attach(row, policy, origin=origin_of(request))
@@ -75,7 +75,7 @@ class OwnerViewSet(NamedLookup, viewsets.ModelViewSet[Any]):
     @extend_schema(request=PolicyNameSerializer)
     @action(detail=True, methods=["post"], url_path="detach-policy")
     def detach_policy(self, request: Request, pk: str | None = None) -> Response:
-        """Detaches a managed policy."""
+        """Detach a managed policy."""
         row = self.get_object()
         policy = managed.called(row.tenant, given_in(PolicyNameSerializer, request)["policy"])
         owned.detach(row, policy, origin=origin_of(request))
@@ -84,7 +84,7 @@ class OwnerViewSet(NamedLookup, viewsets.ModelViewSet[Any]):
     @extend_schema(request=InlinePolicySerializer)
     @action(detail=True, methods=["post"], url_path="put-inline-policy")
     def put_inline_policy(self, request: Request, pk: str | None = None) -> Response:
-        """Adds an inline policy, or replaces the one of this name."""
+        """Add an inline policy, or replace the one with the same name."""
         row, given = self.get_object(), given_in(InlinePolicySerializer, request)
         owned.put_inline(row, given["name"], given["document"], origin=origin_of(request))
         return self._as_it_is(row)
@@ -92,18 +92,18 @@ class OwnerViewSet(NamedLookup, viewsets.ModelViewSet[Any]):
     @extend_schema(request=InlinePolicyNameSerializer)
     @action(detail=True, methods=["post"], url_path="delete-inline-policy")
     def delete_inline_policy(self, request: Request, pk: str | None = None) -> Response:
-        """Deletes an inline policy."""
+        """Delete an inline policy."""
         row, given = self.get_object(), given_in(InlinePolicyNameSerializer, request)
         owned.delete_inline(row, given["name"], origin=origin_of(request))
         return self._as_it_is(row)
 
     def _as_it_is(self, row: Any) -> Response:
-        """`row` may have read its policies before they changed."""
+        """Reload `row` and return it as a response, because its prefetched policies may be stale."""
         return Response(self.get_serializer(self.get_queryset().get(pk=row.pk)).data)
 
 
 def boundary_of(given: dict[str, Any], tenant: Tenant) -> IamPolicy | None:
-    """Raises `NoSuchResource`."""
+    """Return the permissions boundary that the request names, if any. Raises `NoSuchResource` if it is unknown."""
     return managed.called(tenant, given["boundary"]) if given.get("boundary") else None
 
 
@@ -113,7 +113,7 @@ def change_boundary(row: App | IamRole, given: dict[str, Any], origin: Origin) -
 
 
 def changed(row: Any, given: dict[str, Any], *fields: str) -> dict[str, Any]:
-    """Of the `fields` those that are given another value: what a reply has may be sent back."""
+    """Return the given values of `fields` that differ from the row's. Clients may send unchanged values back."""
     return {field: given[field] for field in fields if field in given and given[field] != getattr(row, field)}
 
 

@@ -1,4 +1,4 @@
-"""Managed policies: the tenants' own with their versions, and those of AWS that are known here."""
+"""REST endpoints for tenants' managed policies and their versions, and for the supported AWS managed policies."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ _IN_FORCE: Final = Case(
 
 
 class OwningTenant(serializers.SlugRelatedField[Tenant]):
-    """`aws` for AWS's own policies."""
+    """The name of the tenant that owns a policy, or `aws` for an AWS managed policy."""
 
     def get_attribute(self, instance: Any) -> Any:
         return super().get_attribute(instance) or Tenant(name=managed.AWS)
@@ -90,7 +90,10 @@ class IamPolicyFilter(FilterSet):  # type: ignore[misc]
 
 
 class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
-    """A policy has up to five versions. One that is attached cannot be deleted."""
+    """Managed policies can be attached to users, groups and roles.
+
+    A policy has up to five versions and cannot be deleted while it is attached.
+    """
 
     queryset = IamPolicy.objects.select_related("tenant").annotate(
         document=_IN_FORCE, tenant_name=Coalesce("tenant__name", Value(managed.AWS))
@@ -148,7 +151,7 @@ class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
     @extend_schema(responses=IamPolicyVersionSerializer(many=True), filters=False)
     @action(detail=True, pagination_class=None)
     def versions(self, request: Request, pk: str | None = None) -> Response:
-        """Lists the versions of a managed policy."""
+        """List the versions of a managed policy."""
         policy = self.get_object()
         if policy.tenant is None:
             rows = [IamPolicyVersion(number=1, text=managed.text_of(policy), created_at=policy.created_at)]
@@ -159,7 +162,7 @@ class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
     @extend_schema(request=VersionNumberSerializer, responses={204: None})
     @action(detail=True, methods=["post"], url_path="delete-version")
     def delete_version(self, request: Request, pk: str | None = None) -> Response:
-        """Deletes a version that is not in force."""
+        """Delete a policy version other than the default one."""
         number = given_in(VersionNumberSerializer, request)["version"]
         managed.delete_version(self.get_object(), number, origin=origin_of(request))
         return Response(status=204)

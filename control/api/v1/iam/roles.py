@@ -1,4 +1,4 @@
-"""Roles of IAM: permissions without a credential of their own."""
+"""REST endpoints for IAM roles."""
 
 from __future__ import annotations
 
@@ -49,7 +49,10 @@ class IamRoleChangeSerializer(IamRoleSerializer):
 
 
 class IamRoleViewSet(OwnerViewSet):
-    """Deleting a role ends its sessions within a second."""
+    """IAM roles are sets of permissions without their own credentials.
+
+    Deleting a role ends its sessions within a second.
+    """
 
     queryset = IamRole.objects.select_related("tenant", "boundary__tenant").prefetch_related(
         "policies__tenant", "inline_policies"

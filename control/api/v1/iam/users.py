@@ -1,4 +1,4 @@
-"""IAM's users, which are apps."""
+"""REST endpoints for IAM users, which are stored as apps."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class IamUserChangeSerializer(IamUserSerializer):
 
 
 class IamUserViewSet(OwnerViewSet):
-    """Apps, as IAM has them. `credentials/` disables and deletes their access keys."""
+    """IAM users are the IAM view of apps. Use `credentials/` to disable or delete their access keys."""
 
     queryset = (
         App.objects.exclude(name=ROOT_APP)
@@ -88,6 +88,6 @@ class IamUserViewSet(OwnerViewSet):
     @extend_schema(request=None, responses={201: IssuedCredentialSerializer})
     @action(detail=True, methods=["post"], url_path="create-access-key")
     def create_access_key(self, request: Request, pk: str | None = None) -> Response:
-        """Creates an access key. Its secret is shown only here."""
+        """Create an access key. Its secret is shown only in this response."""
         issued = credentials.issue(self.get_object(), key_ring=installed().key_ring, origin=origin_of(request))
         return Response(shown_once(issued), status=status.HTTP_201_CREATED)
