@@ -1,4 +1,4 @@
-"""The configuration documents of buckets as forms: what each field says, and where the document has it. Pure.
+"""Maps bucket configuration documents to form fields and back.
 
-What a document means, and whether it is allowed, is for the S3 API to say. Must not know: views, the store.
+Interpreting and validating the documents is left to the S3 API.
 """

@@ -1,4 +1,4 @@
-"""Documents as trees of elements, in which a path names a place: `Filter/S3Key/FilterRule[Name=prefix]/Value`."""
+"""Reads and edits element trees by paths such as `Filter/S3Key/FilterRule[Name=prefix]/Value`."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ _STEP: Final = re.compile(r"([^\[\]]+)(?:\[(\w+)=(\w+)\])?")
 
 
 class UnreadableDocument(Exception):
-    """No tree can be made of the text."""
+    """A configuration document cannot be parsed."""
 
 
 def read_xml(text: str) -> Element:
-    """Without namespaces. Raises `UnreadableDocument`."""
+    """Parse an XML document and strip its namespaces. Raises `UnreadableDocument` if it is malformed."""
     try:
         root: Element = fromstring(text)
     except (ElementTree.ParseError, DefusedXmlException, ValueError) as error:
@@ -35,7 +35,7 @@ def write_xml(root: Element) -> str:
 
 
 def texts_at(parent: Element, path: str) -> list[str]:
-    """Of all elements there; none where there is no such place."""
+    """Return the text of every element at `path`, or an empty list if the path does not exist."""
     steps, name = _split(path)
     for step in steps:
         found = _child(parent, step)
@@ -46,7 +46,10 @@ def texts_at(parent: Element, path: str) -> list[str]:
 
 
 def put_texts(parent: Element, path: str, texts: Sequence[str]) -> None:
-    """Makes the place where it is missing. Without texts, it goes with whatever held nothing else."""
+    """Set the elements at `path` to `texts`, creating missing ancestors.
+
+    If `texts` is empty, remove the elements and any ancestors that become empty.
+    """
     steps, name = _split(path)
     way = [parent]
     for step in steps:
@@ -91,7 +94,7 @@ def _made(parent: Element, step: str) -> Element:
 
 
 def _condition_name(element: Element, steps: Sequence[str]) -> str:
-    """What stands in the element only to say which one it is."""
+    """Return the tag of the child that only identifies `element`, such as `Name` for `FilterRule[Name=prefix]`."""
     return next((key for name, key, _ in map(_parts, steps) if name == element.tag and key), "")
 
 

@@ -1,4 +1,4 @@
-"""What a tab is made of: fields and rules, each with its place in the document; and forms that are read and applied."""
+"""Defines the fields and rules of a settings tab, builds forms from documents, and applies submitted forms to them."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ class Kind(enum.Enum):
     TEXT = "text"
     NUMBER = "number"
     LINES = "lines"
-    """Several elements of one name: one on a line."""
+    """A repeated element, edited as one value per line."""
     CHOICE = "choice"
     CHOICES = "choices"
-    """Several elements of one name, each one of those offered."""
+    """A repeated element whose values are selected from a list."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,23 +27,23 @@ class Field:
     name: str
     label: str
     paths: tuple[str, ...]
-    """Where documents have it: the first that is there, or the first where none is."""
+    """The possible paths of the field in a document. The first that exists is used, or else the first in the list."""
     kind: Kind = Kind.TEXT
     choices: Mapping[str, str] = field(default_factory=dict)
-    """Value -> what it says to people."""
+    """The display label for each value."""
     suggests: str = ""
-    """The name of a list of the deployment's, of which one may be typed."""
+    """The name of the list that provides autocomplete suggestions, such as `webhooks`."""
     kept: bool = False
-    """Whether an empty element stays where a text was taken away."""
+    """Whether clearing the field leaves an empty element instead of removing it."""
     unset: str = ""
-    """What a choice says while the document has none; it cannot be chosen again."""
+    """The label shown while the document has no value. This choice is no longer offered once a value is set."""
     help: str = ""
 
     def read(self, element: Element) -> list[str]:
         return texts_at(element, self._path(element))
 
     def write(self, element: Element, texts: list[str]) -> None:
-        """Leaves alone what does not change."""
+        """Write the field's values to the document, leaving it untouched if they have not changed."""
         path = self._path(element)
         present = texts_at(element, path)
         if texts == present or (not texts and not any(present)):
@@ -56,16 +56,16 @@ class Field:
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """Elements of which there may be many, with the same fields."""
+    """A repeatable group of fields, such as the rules of a lifecycle configuration."""
 
     noun: str
-    """What people call one."""
+    """The word for one rule in the user interface, such as "statement"."""
     tags: tuple[str, ...]
     fields: tuple[Field, ...]
     new: str
-    """The document of a new one, before anything is filled in."""
+    """A document that contains the template for a new rule."""
     parent: str = ""
-    """In which they stand; "": directly below the root."""
+    """The element that contains the rules, or an empty string for the root."""
 
     def among(self, root: Element) -> list[Element]:
         holder = root.find(self.parent) if self.parent else root
@@ -75,25 +75,25 @@ class Rules:
 @dataclass(frozen=True, slots=True)
 class Tab:
     name: str
-    """In addresses."""
+    """The tab's name in URLs."""
     title: str
     about: str
     parameter: str
-    """Of the S3 request: `GET /bucket?lifecycle`."""
+    """The S3 subresource, such as `lifecycle` in `GET /bucket?lifecycle`."""
     empty: str
-    """The document of a bucket that has none."""
+    """The document to start from if the bucket has no such configuration."""
     fields: tuple[Field, ...] = ()
     rules: Rules | None = None
     removable: bool = True
     """Whether S3 has a request that deletes the document."""
     example: str = ""
-    """Of a document, shown where there is none."""
+    """An example document, shown if the bucket has no such configuration."""
     switch: str = ""
-    """What the button says that saves the first document, where that cannot be undone."""
+    """The label of the save button if saving the first document cannot be undone."""
     tidy: Callable[[Element], None] | None = None
-    """Brings into order what a form has changed."""
+    """A function that normalizes the document after a form has been applied."""
     read: Callable[[str], Element] = read_xml
-    """Raises `UnreadableDocument`."""
+    """The function that parses the document. It raises `UnreadableDocument` for invalid text."""
     write: Callable[[Element], str] = write_xml
 
     @property
@@ -102,7 +102,7 @@ class Tab:
 
 
 class Input(NamedTuple):
-    """A field as a page shows it."""
+    """A field with its input name and current values, ready for rendering."""
 
     field: Field
     name: str
@@ -118,7 +118,7 @@ class Input(NamedTuple):
 
     @property
     def offered(self) -> list[tuple[str, str, bool]]:
-        """Value, text, whether it is chosen; with what the document says and no choice offers."""
+        """The options as (value, label, selected), including values in the document that are not among the choices."""
         unset = {"": self.field.unset} if self.field.unset and not self.values else {}
         others = {value: value for value in self.values if value not in self.field.choices}
         known = {**unset, **self.field.choices, **others}
@@ -129,7 +129,7 @@ class RuleInputs(NamedTuple):
     number: int
     inputs: list[Input]
     others: list[str]
-    """Names of elements that no field shows."""
+    """The names of the rule's elements that the form does not show."""
 
 
 def tab_inputs(tab: Tab, root: Element) -> list[Input]:
@@ -148,7 +148,10 @@ def new_rule_inputs(tab: Tab) -> list[Input]:
 
 
 def apply(tab: Tab, root: Element, given: Mapping[str, list[str]], *, add: bool, remove: int | None) -> None:
-    """What a person typed. A new rule counts where it was added, or differs from the one that was offered."""
+    """Apply submitted form values to the document.
+
+    A new rule is appended if `add` is true or the user edited its template.
+    """
     _fill(tab.fields, root, given, "")
     if tab.rules is not None:
         present = tab.rules.among(root)
@@ -166,7 +169,7 @@ def apply(tab: Tab, root: Element, given: Mapping[str, list[str]], *, add: bool,
 
 
 def says_nothing(tab: Tab, root: Element) -> bool:
-    """Whether a form has left nothing that the document would be kept for."""
+    """Return whether the document has neither rules nor field values."""
     there = tab.rules is not None and tab.rules.among(root)
     return not there and not any(text for each in tab.fields for text in each.read(root))
 
@@ -188,7 +191,7 @@ def _fill(fields: tuple[Field, ...], element: Element, given: Mapping[str, list[
 
 
 def about_bucket(tab: Tab, bucket: str) -> Tab:
-    """With the bucket's name in what is offered for a new rule."""
+    """Return the tab with the bucket's name substituted into its template for new rules."""
     if tab.rules is None:
         return tab
     return replace(tab, rules=replace(tab.rules, new=tab.rules.new.replace("{bucket}", bucket)))
@@ -211,7 +214,7 @@ def _said(element: Element) -> list[tuple[str, str]]:
 
 
 def _others(fields: tuple[Field, ...], element: Element) -> list[str]:
-    """Of what a field shows a part of, also which parts are left."""
+    """Return the names of the elements that no field shows. Partly shown ones include their remaining children."""
     rest = deepcopy(element)
     paths = [path for each in fields for path in each.paths]
     for path in paths:

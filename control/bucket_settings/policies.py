@@ -1,4 +1,4 @@
-"""Policies, which are JSON, as the same trees as XML documents. What no field changes is written as it was read."""
+"""Converts JSON policies to and from the element trees used for XML documents, preserving unedited values."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from xml.etree.ElementTree import Element, SubElement
 from control.bucket_settings.elements import UnreadableDocument
 
 _RAW: Final = "raw"
-"""Attribute: the JSON value of a leaf; it counts while it still says what the text says."""
+"""The attribute that holds a leaf's original JSON value, which is written back if the text is unchanged."""
 _LISTED: Final = "listed"
-"""Attribute: it stood in a list, which may have had one member."""
+"""The attribute that marks a list member, so that a list with one item remains a list."""
 _MAPPING: Final = "mapping"
 _EVERYBODY: Final = "*"
 
 
 def read_policy(text: str) -> Element:
-    """Raises `UnreadableDocument`."""
+    """Parse a policy into an element tree. Raises `UnreadableDocument` if it is not a JSON object."""
     try:
         value = json.loads(text)
     except (ValueError, RecursionError) as error:

@@ -1,4 +1,4 @@
-"""The quota of a bucket as JSON, with the names of the REST API; and as a tree, with sizes as people write them."""
+"""Converts a bucket quota between the REST API's JSON and an element tree with human-readable sizes."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ OBJECTS: Final = "quota_objects"
 
 
 def parse_quota(text: str) -> dict[str, int | None]:
-    """Raises `UnreadableDocument`."""
+    """Parse quota JSON into its byte and object limits. Raises `UnreadableDocument` if it is invalid."""
     try:
         quota = json.loads(text)
     except (ValueError, RecursionError) as error:
@@ -27,7 +27,7 @@ def parse_quota(text: str) -> dict[str, int | None]:
 
 
 def read_quota(text: str) -> Element:
-    """Raises `UnreadableDocument`."""
+    """Parse quota JSON into an element tree. Raises `UnreadableDocument` if it is invalid."""
     root = Element("Quota")
     for name, value in parse_quota(text).items():
         if value is not None:
@@ -36,7 +36,7 @@ def read_quota(text: str) -> Element:
 
 
 def write_quota(root: Element) -> str:
-    """Raises `UnreadableDocument` for what is no size and no number."""
+    """Serialize a quota tree as JSON. Raises `UnreadableDocument` if the size or the object count is invalid."""
     size, count = root.findtext(BYTES), root.findtext(OBJECTS)
     try:
         quota = {BYTES: parse_size(size) if size else None}

@@ -1,4 +1,4 @@
-"""Every tab of a bucket's settings, with its fields in the words of people and of S3's documents."""
+"""Defines the bucket settings tabs, with the label of each field and its path in the S3 document."""
 
 from __future__ import annotations
 
@@ -280,7 +280,7 @@ ENCRYPTION: Final = Tab(
 
 
 def _tidy_website(root: Element) -> None:
-    """A protocol without a host says nothing."""
+    """Remove `RedirectAllRequestsTo` if it has no host name, because a protocol alone is meaningless."""
     everything = root.find("RedirectAllRequestsTo")
     if everything is not None and everything.find("HostName") is None:
         root.remove(everything)
@@ -330,7 +330,11 @@ WEBSITE: Final = Tab(
 
 
 def _tidy_logging(root: Element) -> None:
-    """S3 wants a prefix, also an empty one, and one form of names; without a target logging is off."""
+    """Normalize a logging configuration.
+
+    S3 requires a prefix, even an empty one, and allows only one key format. Without a target bucket, logging is
+    disabled.
+    """
     enabled = root.find("LoggingEnabled")
     if enabled is None:
         return
