@@ -1,1 +1,1 @@
-"""IAM and STS as AWS's tools know them: their operations, over the services and the rows of a tenant."""
+"""The AWS-compatible IAM and STS operations, implemented on the control plane's services and models."""

@@ -1,4 +1,4 @@
-"""What is asked of an account as a whole."""
+"""IAM operations on the account as a whole."""
 
 from __future__ import annotations
 
@@ -32,5 +32,5 @@ def get_account_summary(call: Call) -> Result:
 
 
 def list_account_aliases(_call: Call) -> Result:
-    """A tenant has one name, and no second one."""
+    """Return an empty list of aliases, because a tenant has only one name."""
     return {"AccountAliases": [], "IsTruncated": False}

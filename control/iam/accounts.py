@@ -1,4 +1,4 @@
-"""`DjangoAccounts`: `dataplane.ports.Accounts` over the operations. Decides who may, and runs them in threads."""
+"""Implements `dataplane.ports.Accounts`: authorizes IAM and STS calls and runs them in a thread pool."""
 
 from __future__ import annotations
 
@@ -26,10 +26,17 @@ _READING = ("Get", "List")
 
 
 class DjangoAccounts:
-    """Belongs to the event loop it is first used on. Call `close()` when the process ends."""
+    """The dispatcher for IAM and STS calls.
+
+    It is bound to the event loop that first uses it. Call `close()` when the process ends.
+    """
 
     def __init__(self, deployment: Deployment, issuers: IssuerKeys, forget: Callable[[str, str], None]) -> None:
-        """`forget` is told at once what this process changed; all others hear of it within a second."""
+        """Create the dispatcher.
+
+        `forget` invalidates this process's cache immediately after a change. Other processes are notified within a
+        second.
+        """
         self._deployment = deployment
         self._issuers = issuers
         self._forget = forget
@@ -85,7 +92,7 @@ def _authorize(call: Call, action: str) -> None:
 
 
 def _resource(call: Call) -> str:
-    """The ARN of what is asked about. Its path is looked up, as the caller names it without."""
+    """Return the ARN of the resource that the call targets. Its path is looked up, because callers omit it."""
     names = {Subject.USER: "UserName", Subject.GROUP: "GroupName", Subject.ROLE: "RoleName"}
     match call.subject:
         case Subject.USER | Subject.GROUP | Subject.ROLE as subject:

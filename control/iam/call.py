@@ -1,4 +1,4 @@
-"""`Call`: what an operation of IAM or STS is given, with its parameters read as the query protocol writes them."""
+"""The context of an IAM or STS call, with parameter parsing for the AWS query protocol and pagination."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ Row = TypeVar("Row", bound=models.Model)
 Item = TypeVar("Item")
 Result = dict[str, Any]
 Place = tuple[str, int]
-"""In the order of a listing: a name, and a number where names are alike."""
+"""A position in a listing: a name, and a number that breaks ties."""
 
 MOST_ITEMS = 1_000
 _MEMBERS = 1_000
@@ -40,18 +40,18 @@ _POLICY_ARN = re.compile(r"arn:aws:iam::([^:]*):policy(/(?:[^/]+/)*)([^/]+)")
 
 @dataclass(frozen=True, slots=True)
 class Deployment:
-    """What operations need besides the database."""
+    """The configuration that operations need in addition to the database."""
 
     key_ring: KeyRing
     accountless_tenant: str = ""
-    """Whose ARNs name no account."""
+    """The tenant whose ARNs have an empty account field."""
 
     def account_of(self, tenant: str) -> str:
         return "" if tenant == self.accountless_tenant else tenant
 
 
 class Call:
-    """`subject`: what the operation is about; it says which name is looked up."""
+    """One IAM or STS request. `subject` is the type of resource that it targets, and selects the name parameter."""
 
     def __init__(self, request: AccountCall, subject: Subject, deployment: Deployment) -> None:
         self._request = request
@@ -89,7 +89,7 @@ class Call:
         return self._parameters.get(name)
 
     def text(self, name: str) -> str:
-        """Raises `InvalidArgument` where it is missing."""
+        """Return a required parameter. Raises `InvalidArgument` if it is missing or empty."""
         value = self._parameters.get(name)
         if not value:
             raise InvalidArgument(_spelling(name), "", "it must not be null.")
@@ -107,7 +107,7 @@ class Call:
         return self._parameters.get(name, "").lower() == "true"
 
     def texts(self, name: str) -> list[str]:
-        """A list: `Name.member.1`, `Name.member.2` ..."""
+        """Return a list parameter, which is encoded as `Name.member.1`, `Name.member.2` and so on."""
         found: list[str] = []
         while (value := self._parameters.get(f"{name}.member.{len(found) + 1}")) is not None:
             found.append(value)
@@ -127,11 +127,11 @@ class Call:
 
     @property
     def users(self) -> QuerySet[App]:
-        """Without what AWS calls the root user."""
+        """The tenant's IAM users, which are all its apps except the root user."""
         return App.objects.select_related("tenant", "boundary").filter(tenant=self.tenant).exclude(name=ROOT_APP)
 
     def caller(self) -> App:
-        """Raises `InvalidArgument` for who assumed a role."""
+        """Return the calling app. Raises `InvalidArgument` if the caller is not a user, for example an assumed role."""
         if self.principal.kind is not PrincipalKind.USER:
             raise InvalidArgument("userName", "", "it must be given when calling with non-User credentials.")
         return App.objects.select_related("tenant", "boundary").get(pk=self.principal.app_id)
@@ -151,7 +151,7 @@ class Call:
         return scope.named(rows, "role", self.text("RoleName"))
 
     def owner(self) -> App | IamGroup | IamRole:
-        """Whose policies the operation is about."""
+        """Return the user, group or role whose policies the operation targets."""
         match self.subject:
             case Subject.USER:
                 return self.user()
@@ -164,7 +164,7 @@ class Call:
         return self.policy_of(self.text(parameter))
 
     def policy_of(self, arn: str) -> IamPolicy:
-        """One of the tenant's or of AWS's. Raises `NoSuchResource`."""
+        """Return the tenant's or AWS's managed policy with this ARN. Raises `NoSuchResource` if there is none."""
         match = _POLICY_ARN.fullmatch(arn)
         if match is None:
             raise InvalidArgument("policyArn", arn[:256], "it is no ARN of a policy.")
@@ -183,12 +183,12 @@ class Call:
         return self.principal.account
 
     def arn(self, kind: str, row: Any) -> str:
-        """Of a row with a path and a name."""
+        """Return the ARN of a row that has a path and a name."""
         account = "aws" if row.tenant_id is None else self.account
         return f"arn:aws:iam::{account}:{kind}{row.path}{row.name}"
 
     def page(self, rows: QuerySet[Row], by: str = "name") -> tuple[list[Row], Result]:
-        """As many as were asked for, in the order of their names in any case, and what says whether there are more."""
+        """Return the requested page of rows, sorted case-insensitively, and the response's pagination fields."""
         limit, after = self._window()
         ordered: QuerySet[Any] = rows.annotate(sort_key=Lower(by)).order_by("sort_key", "pk")
         if after is not None:
@@ -200,19 +200,19 @@ class Call:
         return found[:limit], _truncated((found[limit - 1].sort_key, found[limit - 1].pk))
 
     def page_of(self, items: Mapping[Place, Item]) -> tuple[list[Item], Result]:
-        """As `page`, of items that are at hand, by their place in the order."""
+        """Return the requested page of in-memory items, which are keyed by position, and the pagination fields."""
         limit, after = self._window()
         places = sorted(place for place in items if after is None or place > after)
         rest = {"IsTruncated": False} if len(places) <= limit else _truncated(places[limit - 1])
         return [items[place] for place in places[:limit]], rest
 
     def page_of_tags(self, tags: Mapping[str, str]) -> Result:
-        """In the order of their keys, as AWS has it."""
+        """Return the requested page of tags, sorted by key as on AWS."""
         found, rest = self.page_of({(key, 0): {"Key": key, "Value": value} for key, value in tags.items()})
         return {"Tags": found, **rest}
 
     def _window(self) -> tuple[int, Place | None]:
-        """How many are asked for, and after which."""
+        """Return the requested page size and the position after which the page starts."""
         limit = min(self.number("MaxItems", 100), MOST_ITEMS)
         if limit == 0:
             raise InvalidArgument("maxItems", 0, f"1 to {MOST_ITEMS} are allowed.")
@@ -238,7 +238,7 @@ def _read_marker(marker: str) -> Place:
 
 
 def _spelling(name: str) -> str:
-    """As AWS's messages write the names of parameters."""
+    """Return a parameter name as AWS error messages spell it, with a lowercase first letter."""
     return name[:1].lower() + name[1:]
 
 

@@ -1,4 +1,4 @@
-"""The values that a call to IAM or STS has for the condition keys about its parameters and its resource."""
+"""Resolves the policy condition keys that describe the parameters and the resource of an IAM or STS call."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What users have at AWS besides access keys, and nobody has here: tools ask for it before they delete a user."""
+"""Stubs for the AWS credential types that Anvil does not support. Tools query them before deleting a user."""
 
 from __future__ import annotations
 

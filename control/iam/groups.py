@@ -1,4 +1,4 @@
-"""Groups and who is in them."""
+"""IAM operations on groups and their members."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a role's session is given besides the role: tags and a source identity, its own and those of the session before.
+"""The session tags and source identity of a role session, including those inherited through role chaining.
 
 Sources: https://docs.aws.amazon.com/IAM/latest/UserGuide/id_session-tags.html and
 https://docs.aws.amazon.com/IAM/latest/UserGuide/id_credentials_temp_control-access_monitor.html.
@@ -23,17 +23,20 @@ _SOURCE_IDENTITY = re.compile(r"(?!aws:)[\w+=,.@-]{2,64}", re.ASCII)
 class Handover:
     tags: Tags = field(default_factory=dict)
     transitive: tuple[str, ...] = ()
-    """Keys of those tags that sessions made from this one keep."""
+    """The keys of the tags that chained sessions inherit."""
     source_identity: str = ""
 
     def actions(self, assuming: str) -> tuple[str, ...]:
-        """What the role's trust policy must allow."""
+        """Return the actions that the role's trust policy must allow for this session."""
         tagging = ("sts:TagSession",) if self.tags else ()
         return (assuming, *tagging, *(("sts:SetSourceIdentity",) if self.source_identity else ()))
 
 
 def asked_for(call: Call) -> Handover:
-    """By AssumeRole. Raises `AccessDenied`, `InvalidArgument`."""
+    """Return the tags and source identity of an AssumeRole call, merged with those of the calling session.
+
+    Raises `AccessDenied` if the call would change the source identity, and `InvalidArgument` for invalid values.
+    """
     session = call.principal.session
     kept = {} if session is None else {key: call.principal.tags.get(key, ()) for key in session.transitive_tags}
     tags = {key: (value,) for key, value in check_tags(call.tags()).items()}

@@ -1,7 +1,7 @@
-"""The public keys of OpenID Connect issuers, fetched from them and kept for a while.
+"""Fetches and caches the public keys of OpenID Connect issuers.
 
-An issuer may be slow or somebody's trap: answers are short, redirects are not followed, and threads of their own wait
-for them, so that nothing else does.
+An issuer may be slow or malicious. Responses are therefore limited in size, redirects are not followed, and requests
+run in a dedicated thread pool so that they block nothing else.
 """
 
 from __future__ import annotations
@@ -27,28 +27,31 @@ from dataplane.transport.outbound import make_connection
 
 Kept = TypeVar("Kept")
 Source = tuple[str, frozenset[str]]
-"""An issuer, and the thumbprints that a tenant trusts: what one tenant gets wrong is not to fail another's tokens."""
+"""The cache key: an issuer and the thumbprints that a tenant trusts.
+
+One tenant's misconfiguration therefore cannot make another tenant's tokens fail.
+"""
 
 TIMEOUT_SECONDS = 5.0
 WHOLE_SECONDS = 10.0
-"""For one document."""
+"""The total time allowed for fetching one document."""
 THREADS = 4
 KEPT_SECONDS = 3_600.0
 SPARED_SECONDS = 30.0
-"""No issuer is asked more often, whatever keys tokens name."""
+"""The minimum interval between refreshes of an issuer's keys, even if tokens name unknown keys."""
 FAILED_SECONDS = 5.0
-"""One that failed is not asked again for so long: tokens are refused with what it failed of."""
+"""The time for which a failed fetch is cached. Meanwhile, tokens are rejected with the same error."""
 CAPACITY = 256
 WAITING_LIMIT = 16
-"""Issuers that are asked at a time."""
+"""The maximum number of fetches that are running or queued."""
 MAX_DOCUMENT_BYTES = 256 * 1024
 
 
 class IssuerKeys:
-    """Belongs to one event loop."""
+    """A cache of issuers' signing keys, bound to one event loop."""
 
     def __init__(self, plain_http: Collection[str] = ()) -> None:
-        """`plain_http`: issuers that may be asked without TLS."""
+        """Create the cache. `plain_http` lists the issuers that may be contacted without TLS."""
         self._plain_http = frozenset(plain_http)
         self._executor = ThreadPoolExecutor(THREADS, thread_name_prefix="issuer-keys")
         self._fetching: dict[Source, asyncio.Future[jwt.PyJWKSet]] = {}
@@ -59,9 +62,9 @@ class IssuerKeys:
         self._executor.shutdown(wait=False, cancel_futures=True)
 
     async def find(self, issuer: str, key_id: str | None, thumbprints: Collection[str]) -> jwt.PyJWK | None:
-        """The issuer's key of this id (None: its only one to sign with). None: it has none such.
+        """Return the issuer's key with this ID, or its only signing key if `key_id` is None.
 
-        Raises `IssuerUnreachable`.
+        Return None if there is no such key. Raises `IssuerUnreachable` if the keys cannot be fetched.
         """
         source = (issuer, frozenset(thumbprints))
         kept = self._kept.get(source)
@@ -123,7 +126,7 @@ def _pick(keys: jwt.PyJWKSet, key_id: str | None) -> jwt.PyJWK | None:
 
 
 def _get(url: str, thumbprints: Collection[str], *, plain: bool) -> dict[str, Any]:
-    """A JSON object. Raises what a connection or a document can be wrong with."""
+    """Fetch a JSON object from a URL. Connection and parsing errors propagate to the caller."""
     parts = urlsplit(url)
     if parts.scheme != "https" and not (plain and parts.scheme == "http"):
         raise ValueError(f"{url[:200]} is not https, and OIDC_PLAIN_HTTP_ISSUERS does not name it")
@@ -170,5 +173,5 @@ def _connect(url: SplitResult, thumbprints: Collection[str]) -> HTTPConnection:
 
 
 def _thumbprint(certificate: bytes) -> str:
-    """IAM has them as SHA-1, so nothing better can be compared."""
+    """Return a certificate's thumbprint. It uses SHA-1 because IAM defines thumbprints that way."""
     return hashlib.sha1(certificate, usedforsecurity=False).hexdigest()

@@ -1,4 +1,4 @@
-"""Access keys: credentials of apps. Without a user's name they are the caller's own."""
+"""IAM operations on access keys, which are the credentials of apps. Without a user name they apply to the caller."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from control.services.accounts import credentials
 from dataplane.errors import InvalidArgument, NoSuchResource, QuotaExceeded
 
 MAX_KEYS = 2
-"""AWS's quota. The native API gives an app more."""
+"""The maximum number of access keys per user, as on AWS. The native API allows more."""
 _ENABLED = {"Active": True, "Inactive": False}
 LASTING_KEY = "AKIA"
 TEMPORARY_KEY = "ASIA"
-"""What the id of a credential begins with that is sealed in its session token, and stored nowhere."""
+"""The ID prefix of temporary credentials, which are encrypted into their session token instead of being stored."""
 _LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 
 
 def new_key_id(prefix: str) -> str:
-    """20 characters, as those of AWS. `prefix`: `LASTING_KEY` or `TEMPORARY_KEY`."""
+    """Return a random 20-character access key ID, as on AWS. `prefix` is `LASTING_KEY` or `TEMPORARY_KEY`."""
     return prefix + "".join(secrets.choice(_LETTERS) for _ in range(16))
 
 

@@ -1,4 +1,4 @@
-"""The policies of a user, a group or a role: the same operations three times."""
+"""IAM operations on inline policies, attached policies and permissions boundaries of users, groups and roles."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Managed policies: the tenant's own, and those of AWS that are known here."""
+"""IAM operations on a tenant's managed policies and on the supported AWS managed policies."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from dataplane.access.policy.principals import unique_id
 from dataplane.errors import InvalidArgument
 
 Entity = tuple[str, Result]
-"""Its kind, and what is said of it."""
+"""An entity that uses a policy: its type (User, Group or Role) and its response fields."""
 
 _SCOPES = ("All", "AWS", "Local")
 _ENTITIES = ("User", "Role", "Group", "LocalManagedPolicy", "AWSManagedPolicy")
@@ -153,7 +153,7 @@ def _tags(policy: IamPolicy) -> Result:
 
 
 def list_entities_for_policy(call: Call) -> Result:
-    """Those that it is attached to, and those that it bounds."""
+    """List the users, groups and roles that have the policy attached or use it as a permissions boundary."""
     policy, usage = call.policy(), _usage(call)
     kind = _one_of(call, "EntityFilter", _ENTITIES)
     attached, bounded = Q(policies=policy), Q(boundary=policy)
@@ -184,7 +184,7 @@ def _usage(call: Call) -> str:
 
 
 def _one_of(call: Call, parameter: str, values: Sequence[str]) -> str:
-    """ "" where the parameter is missing."""
+    """Return a parameter that must be one of `values`, or an empty string if it is missing."""
     given = call.find(parameter) or ""
     if given and given not in values:
         spelled = parameter[:1].lower() + parameter[1:]

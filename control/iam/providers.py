@@ -1,4 +1,4 @@
-"""OpenID Connect providers."""
+"""IAM operations on OpenID Connect providers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Roles and who may assume them."""
+"""IAM operations on roles and their trust policies."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from dataplane.access.policy.principals import unique_id
 
 
 def _described(call: Call, role: IamRole) -> Result:
-    """As it stands in lists."""
+    """Return the fields of a role that appear in listings."""
     return {
         "Path": role.path,
         "RoleName": role.name,
@@ -58,7 +58,7 @@ def list_roles(call: Call) -> Result:
 
 
 def update_role(call: Call) -> Result:
-    """AWS's has a result, with nothing in it."""
+    """Update a role's description and maximum session duration. Like AWS, return an empty result element."""
     role = call.role()
     seconds = call.number("MaxSessionDuration", role.max_session_seconds)
     roles.update(role, description=call.find("Description"), max_session_seconds=seconds, origin=call.origin)
@@ -94,6 +94,6 @@ def list_role_tags(call: Call) -> Result:
 
 
 def list_instance_profiles_for_role(call: Call) -> Result:
-    """There are no instances here; tools ask before they delete a role."""
+    """Return an empty list. Anvil has no instance profiles, but tools list them before deleting a role."""
     call.role()
     return {"InstanceProfiles": [], "IsTruncated": False}

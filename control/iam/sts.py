@@ -1,6 +1,6 @@
-"""Temporary credentials: for a role, for an app itself, for somebody whom an app vouches for.
+"""STS operations that issue temporary credentials for roles, apps and federated users.
 
-Sources: https://docs.aws.amazon.com/STS/latest/APIReference/API_Operations.html, and for who may assume what
+Sources: https://docs.aws.amazon.com/STS/latest/APIReference/API_Operations.html and, for the rules on assuming roles,
 https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_evaluation-logic-cross-account.html.
 """
 
@@ -43,7 +43,7 @@ def get_caller_identity(call: Call) -> Result:
 
 
 def get_session_token(call: Call) -> Result:
-    """The same rights for a while. Disabling the lasting key ends it too."""
+    """Issue temporary credentials with the caller's permissions. Disabling the long-term key also revokes them."""
     principal = _lasting(call)
     most = _HOUR_SECONDS if principal.app_name == ROOT_APP else _LONGEST_SECONDS
     seconds = _duration(call, min(_USUAL_SECONDS, most), most)
@@ -51,7 +51,10 @@ def get_session_token(call: Call) -> Result:
 
 
 def get_federation_token(call: Call) -> Result:
-    """What both the app and the policies it names allow: without any policy nothing, but by bucket policies."""
+    """Issue temporary credentials for a federated user, limited to what both the app and the session policies allow.
+
+    Without a session policy, only bucket policies can grant access.
+    """
     principal = _lasting(call)
     name = call.text("Name")
     if _SESSION_NAME.fullmatch(name) is None or len(name) > 32:
@@ -86,7 +89,7 @@ def trust_of(role: IamRole | None, accountless_tenant: str) -> Policy | None:
 
 
 def find_role(arn: str, accountless_tenant: str) -> IamRole | None:
-    """In whatever tenant it is. Raises `InvalidArgument` for what is no ARN of a role."""
+    """Return the role with this ARN in any enabled tenant, or None. Raises `InvalidArgument` for a malformed ARN."""
     match = _ROLE_ARN.fullmatch(arn)
     if match is None:
         raise InvalidArgument("roleArn", arn[:256], "it is no ARN of a role.")
@@ -101,7 +104,7 @@ def find_role(arn: str, accountless_tenant: str) -> IamRole | None:
 def trust_values(
     others: Callable[[str], Any], role: IamRole | None, handover: Handover, asked: Tags
 ) -> Callable[[str], Any]:
-    """What the request has for the conditions of a trust policy."""
+    """Return a function that resolves the request's condition keys for evaluating a trust policy."""
     found: dict[str, tuple[str, ...]] = {normal_key(key): values for key, values in asked.items()}
     found |= {f"aws:requesttag/{key}": values for key, values in handover.tags.items()}
     if handover.tags:
@@ -118,7 +121,7 @@ def trust_values(
 
 
 def role_session(call: Call, role: IamRole, handover: Handover, *, most_seconds: int) -> Result:
-    """Credentials for who may assume the role."""
+    """Issue credentials for a role session. The caller must already have been authorized to assume the role."""
     name = call.text("RoleSessionName")
     if _SESSION_NAME.fullmatch(name) is None:
         raise InvalidArgument("roleSessionName", name[:64], "2 to 64 letters, digits and _+=,.@- are allowed.")
@@ -133,7 +136,7 @@ def role_session(call: Call, role: IamRole, handover: Handover, *, most_seconds:
 
 
 def session_policies(call: Call) -> tuple[str, ...] | None:
-    """The texts of those that are given or named; None: the session is bounded by none."""
+    """Return the texts of the call's inline and managed session policies, or None if it has none."""
     texts = []
     if text := call.find("Policy"):
         if len(text) > _MAX_POLICY:
@@ -184,7 +187,7 @@ def issue(
 
 
 def _lasting(call: Call) -> Principal:
-    """Raises `AccessDenied` for who comes with a temporary credential."""
+    """Return the calling principal. Raises `AccessDenied` if it uses temporary credentials."""
     if call.principal.session is not None:
         raise AccessDenied("This cannot be called with session credentials.")
     return call.principal

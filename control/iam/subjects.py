@@ -1,4 +1,4 @@
-"""What an operation of IAM is about, as the resource of a policy's statement. Pure."""
+"""The resource types that IAM operations target, as they appear in policy statements."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import enum
 
 
 class Subject(enum.Enum):
-    """Kind of the ARN."""
+    """The resource type in an IAM ARN."""
 
     USER = "user"
     GROUP = "group"
@@ -14,4 +14,4 @@ class Subject(enum.Enum):
     POLICY = "policy"
     PROVIDER = "oidc-provider"
     ACCOUNT = ""
-    """Of nothing single."""
+    """The account as a whole, for operations without a specific resource."""

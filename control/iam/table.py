@@ -1,4 +1,4 @@
-"""Every operation of IAM and STS that is answered. Others are refused by name. The reference page is made of it."""
+"""The table of supported IAM and STS operations, from which the reference page is generated. Others are rejected."""
 
 from __future__ import annotations
 
@@ -16,11 +16,13 @@ class Operation:
     handler: Callable[[Call], Result | None]
     subject: Subject
     free: bool = False
-    """Whether everybody with a credential may ask, or the handler decides by itself who may."""
+    """Whether to skip the policy check, because any authenticated caller is allowed or the handler authorizes
+    itself.
+    """
 
 
 def _of_owner(kind: str, subject: Subject) -> dict[str, Operation]:
-    """A user, a group or a role: all have policies alike."""
+    """Return the policy operations for users, groups or roles, which are the same for all three."""
     return {
         f"Put{kind}Policy": Operation(owned.put_policy, subject),
         f"Get{kind}Policy": Operation(owned.get_policy, subject),
@@ -117,6 +119,6 @@ STS: Final[Mapping[str, Operation]] = {
     "GetFederationToken": Operation(sts.get_federation_token, Subject.ACCOUNT),
     "GetSessionToken": Operation(sts.get_session_token, Subject.ACCOUNT, free=True),
 }
-"""And AssumeRoleWithWebIdentity, which nobody signs: `web_identity.py`."""
+"""The signed STS operations. AssumeRoleWithWebIdentity is unsigned and is handled in `web_identity.py`."""
 
 OPERATIONS: Final[Mapping[str, Mapping[str, Operation]]] = {"iam": IAM, "sts": STS}

@@ -1,4 +1,4 @@
-"""Parameters of STS that ask for what there is not: refused by name, as each changes what is asked for."""
+"""Rejects unsupported STS parameters by name, because ignoring one would change the meaning of the request."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ UNSERVED: Final[Mapping[str, str]] = {
 
 
 def refuse_unserved(parameters: Mapping[str, str]) -> None:
-    """Raises `InvalidArgument`."""
+    """Raise `InvalidArgument` if the request uses an unsupported parameter."""
     for name, value in parameters.items():
         parameter = name.partition(".")[0]
         if parameter in UNSERVED and value not in ("", "0"):

@@ -1,4 +1,4 @@
-"""Users: apps, but for the one called root."""
+"""IAM operations on users. Every app except `root` is an IAM user."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from dataplane.access.policy.principals import ROOT_APP, principal_arn, unique_i
 
 
 def described(call: Call, app: App) -> Result:
-    """As it stands in lists."""
+    """Return the fields of a user that appear in listings."""
     return {
         "Path": app.path,
         "UserName": app.name,

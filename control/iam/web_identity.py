@@ -1,4 +1,4 @@
-"""AssumeRoleWithWebIdentity: nobody signs it; a token of an OpenID Connect provider says who asks.
+"""Implements AssumeRoleWithWebIdentity, an unsigned call that is authenticated by an OpenID Connect token.
 
 Source: https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRoleWithWebIdentity.html.
 """
@@ -27,14 +27,14 @@ TAGS_CLAIM = "https://aws.amazon.com/tags"
 SOURCE_IDENTITY_CLAIM = "https://aws.amazon.com/source_identity"
 MAX_TOKEN_CHARACTERS = 20_000
 _CLAIMS = ("sub", "azp", "amr", "email")
-"""Condition keys of the same name."""
+"""The token claims that are available as condition keys of the same name."""
 _LEEWAY_SECONDS = 300
-"""AWS's: so long a token is taken after it has expired, and before it begins."""
+"""The clock skew allowed at the start and end of a token's validity, as on AWS."""
 
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """The role that is wanted, and who is said to vouch for whom."""
+    """The requested role, the unverified token, and the provider that the token names as its issuer."""
 
     role: IamRole
     provider: OpenIdProvider
@@ -43,7 +43,10 @@ class Asked:
 
 
 def find(call: Call) -> Asked:
-    """Raises `InvalidToken` where the role's tenant knows no such provider."""
+    """Look up the requested role and the token's provider, without verifying the token.
+
+    Raises `InvalidToken` if the token is malformed or the role's tenant has no such provider.
+    """
     token = call.text("WebIdentityToken").strip()  # SDKs send the file that holds it as it is, with its last line break
     arn = call.text("RoleArn")
     if len(token) > MAX_TOKEN_CHARACTERS:
@@ -63,7 +66,7 @@ def find(call: Call) -> Asked:
 
 
 def verify(asked: Asked, key: jwt.PyJWK | None) -> dict[str, Any]:
-    """The token's claims. Raises `ExpiredToken`, `InvalidToken`."""
+    """Verify the token and return its claims. Raises `ExpiredToken` or `InvalidToken`."""
     if key is None:
         raise InvalidToken("its issuer has no key of the id that it names")
     try:
@@ -86,7 +89,7 @@ def verify(asked: Asked, key: jwt.PyJWK | None) -> dict[str, Any]:
 
 
 def assume(call: Call, asked: Asked, claims: Mapping[str, Any]) -> Result:
-    """Credentials, where the role's trust policy lets in whom the claims describe."""
+    """Issue credentials for the role if its trust policy admits the identity that the claims describe."""
     role, provider = asked.role, asked.provider
     account = call.deployment.account_of(role.tenant.name)
     address = provider.url.partition("://")[2]
@@ -121,7 +124,10 @@ def assume(call: Call, asked: Asked, claims: Mapping[str, Any]) -> Result:
 
 
 def _handover(claims: Mapping[str, Any]) -> Handover:
-    """Raises `InvalidToken` for tags that are none, `InvalidArgument` for what AssumeRole would not take either."""
+    """Return the session tags and source identity in the claims.
+
+    Raises `InvalidToken` for malformed tags, and `InvalidArgument` for values that AssumeRole would also reject.
+    """
     given = claims.get(TAGS_CLAIM, {})
     tags = given.get("principal_tags", {}) if isinstance(given, dict) else None
     if not isinstance(tags, dict) or len(tags) > 50:
