@@ -1,4 +1,5 @@
-"""The control plane: who may do what, where buckets live, which nodes there are. Database `default`, never `regional`.
+"""The control plane, which manages identities, permissions, bucket locations and nodes.
 
-Knows Django and `dataplane`; must not know `s3gateway` (a sibling) nor `anvil_site` (which joins both).
+Its models are stored in the `default` database, never in `regional`. It depends on Django and `dataplane`, but not on
+`s3gateway` or on `anvil_site`, which combines the two.
 """

@@ -1,4 +1,4 @@
-"""The Django application of the control plane. Starts nothing and opens nothing when loaded."""
+"""The Django application of the control plane. Loading it starts no threads and opens no connections."""
 
 from __future__ import annotations
 
@@ -18,4 +18,4 @@ class ControlConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     deployment: Deployment | Callable[[], Deployment] | None = None
-    """Set and read by `control.deployment`."""
+    """The installed deployment, or a factory for it. Access it through `control.deployment`."""

@@ -1,4 +1,4 @@
-"""Where backups go, as schedules keep it. Loads nothing."""
+"""The backup destination that schedules store. This module imports nothing else from the project."""
 
 from __future__ import annotations
 
@@ -7,19 +7,19 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True, slots=True)
 class BackupPlace:
-    """A folder of a node; or of a bucket, with the endpoint and its credential."""
+    """A backup destination: a directory on a node, or a folder in a bucket with its endpoint and credential."""
 
     text: str
-    """As people write it."""
+    """The destination as the operator wrote it."""
     bucket: str = ""
     folder: str = ""
-    """Of the bucket; empty or ends with a slash."""
+    """The key prefix in the bucket. It is empty or ends with a slash."""
     endpoint_url: str = ""
     endpoint_region: str = ""
     access_key: str = ""
     secret_key: str = field(default="", repr=False)
     session_token: str = field(default="", repr=False)
-    """Of a temporary credential. Schedules cannot use one."""
+    """The session token of a temporary credential. Schedules cannot use temporary credentials."""
 
     @property
     def is_local(self) -> bool:

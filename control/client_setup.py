@@ -1,4 +1,4 @@
-"""What to paste so that a known S3 client uses this store. Pure text: no request, no row, no secret of its own."""
+"""Generates snippets that configure common S3 clients for this store."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ class Store:
     endpoint: str
     region: str
     access_key: str = ""
-    """"": the blocks take both keys from the environment."""
+    """The access key to embed. If it is empty, the snippets read both keys from the environment."""
     secret_key: str = ""
 
 
@@ -19,14 +19,14 @@ class Store:
 class Block:
     client: str
     name: str
-    """For the element that shows it."""
+    """The identifier for the HTML element that shows the snippet."""
     where: str
-    """What it is pasted into."""
+    """The place to paste the snippet, such as a shell or a file."""
     text: str
 
 
 def setup_blocks(store: Store) -> tuple[Block, ...]:
-    """Each ends with the names of the buckets, so that it shows whether it works; Terraform's is for a file."""
+    """Return a snippet for each client. All except Terraform's end by listing the buckets, to verify the setup."""
     return (
         Block("AWS CLI", "aws", "a shell", _aws(store)),
         Block("Python (boto3)", "boto3", "Python", _boto3(store)),

@@ -1,7 +1,7 @@
-"""What this process was given to reach beyond the global database: the server keys and its region's side.
+"""Provides the process's dependencies beyond the global database, such as the server keys and the regional services.
 
-The composition root calls `install` or `install_later` once after `django.setup()`; views and commands, which Django
-builds itself and which can be handed nothing, call `installed`.
+The composition root calls `install` or `install_later` once after `django.setup()`. Views and commands call
+`installed`, because Django constructs them and dependencies cannot be passed in.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ def _no_database() -> EmbeddedDatabase | None:
 
 @dataclass(frozen=True, slots=True)
 class RegionalSide:
-    """The one region whose database this process reaches."""
+    """The region whose database this process can access, with its services."""
 
     region: str
     buckets: RegionalBuckets
     report: Callable[[Any], list[Any]] = list
-    """The rows of a query that only reads; from a replica where there is one."""
+    """A function that returns the rows of a read-only query, from a replica if there is one."""
 
     def require(self, region: str) -> None:
         if region != self.region:
@@ -53,28 +53,31 @@ class Deployment:
     key_ring: KeyRing
     regional: RegionalSide
     tell_nodes: Callable[[str], None] | None = None
-    """Of a change that has been committed, as `control.services.announcements` words it; None where nobody listens."""
+    """A function that notifies nodes of a committed change, or None if there are no listeners.
+
+    The message format is that of `control.services.announcements`.
+    """
     members: Callable[[], View | None] = _alone
-    """Who belongs to the cluster as the node here sees it now; None where it runs alone, or does not run."""
+    """A function that returns the local node's view of the cluster, or None if the node is standalone or stopped."""
     store: StoreAccess | None = None
-    """The objects of buckets; None in a process that does not serve them."""
+    """The access to objects through the S3 gateway, or None in a process that does not serve objects."""
     explain: Explainer | None = None
-    """Why something is allowed or refused; in every process of a node."""
+    """A function that explains why a request is allowed or denied. Every process of a node has one."""
     accountless_tenant: str = ""
-    """Whose ARNs name no account."""
+    """The tenant whose ARNs have an empty account field."""
     metrics: Callable[[], bytes] | None = None
-    """The node's metrics in Prometheus's text format; None in a process that does not serve them."""
+    """A function that renders the node's Prometheus metrics, or None in a process that does not serve them."""
     database: Callable[[], EmbeddedDatabase | None] = _no_database
     """Returns the state of the embedded database and its mirrors, or None unless a node with one runs here."""
 
 
 def install(deployment: Deployment | None) -> None:
-    """None takes it away again (tests)."""
+    """Install the deployment for this process. Tests pass None to remove it."""
     _config().deployment = deployment
 
 
 def install_later(make: Callable[[], Deployment]) -> None:
-    """`make` is called when a deployment is first needed: a command that lists rows needs none."""
+    """Install a factory that creates the deployment on first use. Commands that only list rows never need it."""
     _config().deployment = make
 
 

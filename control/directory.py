@@ -1,8 +1,7 @@
-"""The data plane's view of the global database: `dataplane.ports.Directory` over Django's ORM.
+"""Implements `dataplane.ports.Directory`, the data plane's view of the global database, with Django's ORM.
 
-Reads are cached (see `lookup_cache`); what changes is dropped by `control/invalidation.py` through `forget`. The ORM
-is synchronous, so every query runs in one of two small thread pools: reads never wait behind a slow write.
-Must not know HTTP or S3, nor where its key ring and regional port come from.
+Reads are cached (see `lookup_cache`), and `control/invalidation.py` invalidates entries through `forget`. The ORM is
+synchronous, so queries run in two small thread pools, which keeps reads from waiting behind slow writes.
 """
 
 from __future__ import annotations
@@ -35,11 +34,11 @@ from dataplane.errors import NoSuchBucket
 from dataplane.seals import NamedKey
 
 CAPACITY = 10_000
-"""Credentials, and buckets, kept a process: some 20 MB at the most."""
+"""The maximum number of credentials, and of buckets, cached per process. They take up to about 20 MB."""
 DOCUMENTS = 500
-"""Documents of buckets kept a process. They have some 100 KB at the most, and mostly one."""
+"""The maximum number of bucket documents cached per process. Most are about 1 KB, and the largest about 100 KB."""
 ENCRYPTION_KEYS = 1_000
-"""Encryption keys of tenants kept a process. A key has a few versions of 32 bytes."""
+"""The maximum number of tenant encryption keys cached per process. A key has a few versions of 32 bytes each."""
 TTL_SECONDS = 300.0
 NEGATIVE_TTL_SECONDS = 5.0
 DISCONNECTED_TTL_SECONDS = 1.0
@@ -52,7 +51,10 @@ _VISIBLE = (BucketPhase.READY, BucketPhase.DELETING)
 
 
 class DjangoDirectory:
-    """Belongs to the event loop it is first used on. Call `close()` when the process ends."""
+    """A caching directory of credentials, roles, buckets and encryption keys.
+
+    It is bound to the event loop that first uses it. Call `close()` when the process ends.
+    """
 
     def __init__(
         self,
@@ -65,7 +67,7 @@ class DjangoDirectory:
         accountless_tenant: str = "",
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`accountless_tenant`: whose ARNs name no account."""
+        """Create the caches and thread pools. `accountless_tenant` is the tenant whose ARNs have no account."""
         self._key_ring = key_ring
         self._regional = regional
         self._accountless_tenant = accountless_tenant
@@ -120,7 +122,9 @@ class DjangoDirectory:
         return self._credentials.cached(access_key)
 
     async def credential(self, access_key: str) -> Credential | None:
-        """None for an unknown access key and for one that, or whose app or tenant, is disabled."""
+        """Return the credential for an access key, or None if it is unknown or it, its app or its tenant is
+        disabled.
+        """
         if "\0" in access_key:
             return None  # the native API lets any text through, and no text of the database holds NUL
         return await self._credentials.get(access_key)
@@ -151,7 +155,7 @@ class DjangoDirectory:
         return await self._readers.submit(_load_buckets, tenant_id, prefix, after, limit)
 
     async def bucket_ids(self, tenant_id: int) -> list[int]:
-        """Of all buckets that the tenant has in this region."""
+        """Return the IDs of the tenant's buckets in this region."""
         return await self._readers.submit(bucket_ids_of, tenant_id, self._regional.region)
 
     async def find_tenants(self, names: Collection[str]) -> Mapping[str, str]:
@@ -258,7 +262,7 @@ class DjangoDirectory:
     # What the listener says
 
     def forget(self, kind: str, key: str) -> None:
-        """Something changed: the next question about it is answered from the database."""
+        """Invalidate the cache entries that a change affects, so that the next lookup reads the database."""
         match kind:
             case Changed.BUCKET:
                 self._buckets.drop(key)
@@ -284,7 +288,7 @@ class DjangoDirectory:
         self._encryption_keys.clear()
 
     def hears_changes(self) -> None:
-        """From now on changes are announced. What was read before may be outdated already."""
+        """Restore the full cache lifetime once change notifications arrive, and clear entries that may be stale."""
         self.forget_all()
         self._credentials.cap_age(float("inf"))
         self._roles.cap_age(float("inf"))
@@ -292,7 +296,7 @@ class DjangoDirectory:
         self._encryption_keys.cap_age(float("inf"))
 
     def hears_nothing(self) -> None:
-        """Changes may be missed from now on: age alone must bound how wrong an answer can be."""
+        """Clear the caches and shorten their lifetime, which bounds staleness while notifications may be missed."""
         self.forget_all()
         self._credentials.cap_age(DISCONNECTED_TTL_SECONDS)
         self._roles.cap_age(DISCONNECTED_TTL_SECONDS)
@@ -318,7 +322,7 @@ def _visible_buckets() -> QuerySet[Bucket]:
 
 
 def load_bucket(name: str) -> BucketRecord | None:
-    """In the caller's thread, from no cache."""
+    """Load a bucket from the database in the calling thread, bypassing the cache."""
     row = _visible_buckets().filter(name=name).first()
     return None if row is None else _bucket_record(row)
 
@@ -344,9 +348,9 @@ def _load_buckets(tenant_id: int, prefix: str, after: str, limit: int) -> list[B
 def first_with_document(
     region: str, kind: DocumentKind, *, from_id: int, changed_since: datetime | None = None
 ) -> tuple[BucketRecord, str] | None:
-    """Of the region's buckets that have the document, the one with this id or the next greater one, and its text.
+    """Return the region's first bucket from ID `from_id` onwards that has this document, with the document's text.
 
-    For background work: in the caller's thread, from no cache.
+    This is for background jobs. It runs in the calling thread and bypasses the cache.
     """
     documents = BucketDocument.objects.filter(
         kind=kind, bucket_id__gte=from_id, bucket__region__name=region, bucket__state__in=_VISIBLE
@@ -358,7 +362,7 @@ def first_with_document(
 
 
 def bucket_records_with(kind: DocumentKind, bucket_ids: Collection[int]) -> list[tuple[BucketRecord, str]]:
-    """Those of the buckets that have the document, with its text. As `first_with_document`."""
+    """Return the given buckets that have this document, each with its text. This blocks and bypasses the cache."""
     documents = BucketDocument.objects.filter(kind=kind, bucket_id__in=bucket_ids, bucket__state__in=_VISIBLE)
     found = documents.select_related("bucket__tenant", "bucket__region")
     return [(_bucket_record(document.bucket), document.text) for document in found]
@@ -383,7 +387,7 @@ def _bucket_record(row: Bucket) -> BucketRecord:
 
 
 def _document_key(bucket: BucketRecord, kind: DocumentKind) -> str:
-    """Of a generation that never changes: what is kept under it needs no notice to be forgotten."""
+    """Return a document's cache key. It includes the bucket's generation, so entries never need invalidation."""
     return f"{bucket.id}/{bucket.generation}/{kind}"
 
 

@@ -1,4 +1,4 @@
-"""What the control plane shows of the embedded database and its mirrors. The node's supervisor provides it."""
+"""The interfaces for the status of the embedded database and its mirrors, which the node's supervisor provides."""
 
 from __future__ import annotations
 

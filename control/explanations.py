@@ -1,4 +1,4 @@
-"""Questions of permissions, and their answers. The site answers: it knows what the S3 gateway asks of a request."""
+"""Data types for explaining access decisions. `anvil_site` computes them, as it knows the S3 gateway's checks."""
 
 from __future__ import annotations
 
@@ -13,21 +13,21 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class AccessQuestion:
-    """Whether `owner` may do something."""
+    """A hypothetical request by `owner` whose authorization is to be explained."""
 
     owner: App | IamRole
     action: str
-    """As policies name it: `s3:GetObject`."""
+    """The action as policies name it, such as `s3:GetObject`."""
     resource: str
     """A bucket, `bucket/key`, `*`, or an ARN."""
     source_ip: str = ""
     access_key: str = ""
     policy: str = ""
-    """Text of an identity policy that counts as if it were attached; "": none."""
+    """The text of an identity policy to evaluate as if it were attached, or an empty string."""
 
     @property
     def bucket(self) -> str:
-        """Whose rules speak in it too; "": no bucket's."""
+        """The bucket whose access rules also apply to the request, or an empty string if there is none."""
         from dataplane.access.policy.document import ARN_PREFIX  # noqa: PLC0415 - most commands explain nothing
 
         action = self.action.lower()
@@ -49,13 +49,16 @@ class Explanation:
     decision: Decision
     voices: tuple[Voice, ...]
     note: str = ""
-    """What else the reader must know, as a sentence."""
+    """An optional sentence with further information for the user."""
 
     @property
     def deciding(self) -> list[Voice]:
-        """Those that say what was decided. None of them: nothing allows it."""
+        """The rules whose effect matches the decision. For a denial, an empty list means that nothing allows it."""
         return [voice for voice in self.voices if (voice.effect == "Allow") == self.decision.allowed]
 
 
 Explainer = Callable[[AccessQuestion], Explanation]
-"""Raises `MalformedPolicy`, `InvalidArgument` for an action that nobody asks for."""
+"""A function that explains an access decision.
+
+It raises `MalformedPolicy` for an invalid policy, and `InvalidArgument` for an action that no request uses.
+"""

@@ -1,4 +1,4 @@
-"""Rows of apps and roles as the principals that the data plane knows, with what their policies say."""
+"""Converts app and role rows to the data plane's principals, including their policies."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from dataplane.identity import PrincipalKind
 
 
 def app_principal(app: App, access_key: str, *, accountless_tenant: str) -> Principal:
-    """`app.tenant` should be there."""
+    """Return the principal for an app. `app.tenant` should already be loaded, to avoid another query."""
     grants = tuple(Grant(action, resource) for action, resource in app.grants.values_list("action", "resource"))
     return Principal(
         tenant_id=app.tenant_id,
@@ -59,7 +59,7 @@ def load_role(role_id: str, accountless_tenant: str) -> Principal | None:
 
 
 def console_user_stamp(user: AdminUser) -> str:
-    """Return what identifies a console user together with the rights that the user has now."""
+    """Return a string that identifies a console user together with the user's current role and tenant."""
     return f"{user.pk}:{user.role}:{user.tenant_id or ''}"
 
 
