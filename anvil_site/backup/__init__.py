@@ -1,4 +1,4 @@
-"""`anvil backup`: both databases at one instant, with the content of their blobs, in a folder or an S3 bucket.
+"""Implements `anvil backup`, which saves a snapshot of both databases and their blobs to a folder or an S3 bucket.
 
 The format is described in docs/reference/formats.md.
 """

@@ -1,4 +1,4 @@
-"""Work that only one process of the region does, also where the one before was killed a moment ago."""
+"""Ensures that only one process in a region runs a backup or a restore at a time."""
 
 from __future__ import annotations
 
@@ -22,7 +22,11 @@ _PAUSE_SECONDS: Final = 1.0
 
 
 async def alone(options: Options, name: str, work: Callable[[LeaseRows, HeldLease], Awaitable[Result]]) -> Result:
-    """Raises `BackupFailed` where another one is at it, `LeaseLostError`, and what the work raises."""
+    """Run `work` under the named lease and return its result.
+
+    Wait long enough for the lease of a killed process to expire. Raise `BackupFailed` if another process still holds
+    the lease, and `LeaseLostError` if it is lost. Exceptions from `work` propagate.
+    """
     leases = LeaseRows(REGIONAL_ALIAS, LeaseLockMode(options.lease_lock_mode))
     keeper = LeaseKeeper(leases, f"{socket.gethostname()}/{os.getpid()}", ttl_seconds=_LEASE_SECONDS)
     deadline = asyncio.get_running_loop().time() + _LEASE_SECONDS + 2 * _PAUSE_SECONDS

@@ -1,6 +1,7 @@
-"""The content of a blob as a file: its id (16 bytes), the content, and the SHA-256 of both (32 bytes).
+"""Reads and writes the blob files of a backup.
 
-Blobs never change, so a file is written again only if it is damaged. The caller chooses the blobs.
+A file contains the blob's id (16 bytes), its content, and the SHA-256 of both (32 bytes). Blobs are immutable, so a
+file is rewritten only if it is damaged.
 """
 
 from __future__ import annotations
@@ -25,7 +26,10 @@ EXTRA_BYTES: Final = _ID_BYTES + _DIGEST_BYTES
 
 
 async def write_blob(target: Target, transport: ShardTransport, blob: BlobRecord) -> None:
-    """Whole or not at all. Raises `TooFewFragmentsError`, `BackupFailed`."""
+    """Copy a blob from the cluster to the target atomically.
+
+    Raise `TooFewFragmentsError` or `BackupFailed` on failure.
+    """
     writing = await asyncio.to_thread(target.create, blob_file(str(blob.id)))
     digest = hashlib.sha256()
 
@@ -45,7 +49,7 @@ async def write_blob(target: Target, transport: ShardTransport, blob: BlobRecord
 
 
 async def read_blob(target: Target, blob: BlobRecord) -> AsyncGenerator[bytes, None]:
-    """The segments. Raises `DamagedFile` before the last one where a byte of the file has changed."""
+    """Yield the segments of a backed-up blob. If the file is corrupt, raise `DamagedFile` before the last one."""
     stripes, pieces = Stripes.of(blob), verified_content(target, str(blob.id))
     waiting = bytearray()
     for segment in range(stripes.segments):
@@ -62,7 +66,7 @@ async def read_blob(target: Target, blob: BlobRecord) -> AsyncGenerator[bytes, N
 
 
 def verified_content(target: Target, blob_id: str) -> Iterator[bytes]:
-    """Raises `DamagedFile` at its end where a byte has changed."""
+    """Yield the content of a blob file. Raise `DamagedFile` if its id or, at the end, its checksum is wrong."""
     name, digest = blob_file(blob_id), hashlib.sha256()
     waiting, is_begun = bytearray(), False
     for chunk in target.read(name):

@@ -1,6 +1,6 @@
-"""Names the restored grants that may reach somebody else now.
+"""Finds restored grants that may now apply to a different tenant.
 
-ACLs and policies refer to tenants by name, and a name may have passed to another tenant, or be free for one to take.
+ACLs and policies refer to tenants by name. Since the backup, a name may have been reused or become available.
 """
 
 # ruff: noqa: S608 - names of tables are ours
@@ -23,7 +23,7 @@ from dataplane.errors import MalformedPolicy
 
 
 def doubtful_grants(connection: Connection, tables: SavedTables, saved: SavedBucket, bucket_id: int) -> list[str]:
-    """Return a sentence for each tenant that is named in what is restored, but is not the one of the backup."""
+    """Return a warning for each tenant name in restored grants that no longer identifies the original tenant."""
     present = dict(Tenant.objects.values_list("name", "created_at"))
     changed = {
         row["name"]

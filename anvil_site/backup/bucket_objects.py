@@ -1,8 +1,4 @@
-"""The objects of one bucket, from temporary tables, which hold them as the backup has them, into those that are served:
-some keys in one transaction.
-
-Must not know: files, shards.
-"""
+"""Copies a bucket's backed-up objects from temporary tables to the live tables, one batch of keys per transaction."""
 
 # ruff: noqa: S608 - names of tables are ours
 
@@ -78,12 +74,12 @@ _NEEDED: Final = f"""
 _HOLD_BUCKET: Final = f"SELECT FROM {BUCKET_STATE} WHERE bucket_id = %s AND NOT deleted FOR KEY SHARE"
 
 _SHARE: Final = f"UPDATE {BLOB} SET refs = refs + %s WHERE id = %s AND refs > 0"
-"""Where the content is there still."""
+"""The statement that adds references to a blob if the cluster still has it."""
 
 
 @dataclass(slots=True)
 class Report:
-    """Counts what a restore does, and names each version that does not come back as it was."""
+    """Counts the results of a restore and reports each version that is omitted or changed."""
 
     say: Callable[[str], None]
     keys: int = 0
@@ -106,9 +102,10 @@ def _version(key: str, version_id: str) -> str:
 
 
 def leave_out(connection: Connection, condition: str, values: Mapping[str, Any], reason: str, report: Report) -> None:
-    """Drop the versions that meet the SQL condition.
+    """Exclude the versions that match an SQL condition from the restore.
 
-    A current version takes the older ones of its key along, because one of them would otherwise be served in its place.
+    Excluding a current version also excludes the older versions of its key, because one of them would otherwise be
+    served in its place.
     """
     for selected in (f"key IN (SELECT key FROM {VERSIONS} WHERE is_current AND ({condition}))", condition):
         query = f"DELETE FROM {VERSIONS} WHERE {selected} RETURNING key, version_id, coalesce({condition}, false)"
@@ -118,7 +115,7 @@ def leave_out(connection: Connection, condition: str, values: Mapping[str, Any],
 
 
 def leave_out_blob(connection: Connection, keys: Sequence[str], blob_id: UUID, reason: str, report: Report) -> None:
-    """Drop the versions of these keys that need the blob."""
+    """Exclude the versions of `keys` that refer to the blob from the restore."""
     in_parts = f"EXISTS (SELECT FROM {PARTS} p WHERE p.version_row_id = {VERSIONS}.id AND p.blob_id = %(blob_id)s)"
     condition = f"key = ANY (%(keys)s) AND (blob_id = %(blob_id)s OR {in_parts})"
     leave_out(connection, condition, {"keys": list(keys), "blob_id": blob_id}, reason, report)
@@ -150,7 +147,7 @@ def next_keys(connection: Connection, after: str) -> list[str]:
 
 
 def blobs_of(connection: Connection, keys: Sequence[str]) -> tuple[dict[UUID, int], list[BlobRecord]]:
-    """How often each is needed, and those that the cluster does not have."""
+    """Return the number of references from `keys` to each blob, and the blobs that the cluster lacks."""
     needed = dict(connection.execute(_NEEDED, {"keys": list(keys)}).fetchall())
     query = f"""
         SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOBS} b
@@ -168,7 +165,11 @@ def commit(
     needed: Mapping[UUID, int],
     written: Sequence[BlobRecord],
 ) -> bool:
-    """False, and nothing is changed, where content that was there is gone by now, or a client has written a key."""
+    """Insert the versions of `keys` and their blob references in one transaction.
+
+    Return False and leave the live tables unchanged if a blob was deleted or a client wrote one of the keys in the
+    meantime.
+    """
     if not connection.execute(_HOLD_BUCKET, [bucket_id]).rowcount:
         raise BackupFailed("the bucket was deleted while it was restored")
     new = {blob.id: blob for blob in written}
@@ -193,7 +194,10 @@ def commit(
 
 
 def _insert_blob(connection: Connection, blob: BlobRecord, times: int) -> int:
-    """Over the row of one that is being deleted: whoever does that leaves it alone then. 0 where another was first."""
+    """Insert a blob row and return the row count, which is 0 if another process inserted it first.
+
+    A row that is awaiting deletion is overwritten, and the deleting process then skips it.
+    """
     changed = {
         "refs": times,
         "k": blob.profile.k,
@@ -222,7 +226,10 @@ def _insert_blob(connection: Connection, blob: BlobRecord, times: int) -> int:
 
 
 def _insert_versions(connection: Connection, keys: Sequence[str], bucket_id: int) -> None:
-    """Newer versions of a key get greater numbers, as they had. The journal tells usage, indexes and watches."""
+    """Insert the versions and parts of `keys` with new row ids, preserving the order of each key's versions.
+
+    Each version gets a journal entry, which updates usage, indexes and watches.
+    """
     own = ("id", "bucket_id", "change")
     kept = [name for name in columns_of(connection, OBJECT_VERSION) if name not in own]
     of_part = [name for name in columns_of(connection, VERSION_PART) if name != "version_row_id"]

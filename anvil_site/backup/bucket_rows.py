@@ -43,7 +43,10 @@ _WITH_DESTINATIONS: Final = (
     DocumentKind.NOTIFICATION,
     DocumentKind.REPLICATION,
 )
-"""These refer to apps, buckets, remotes and webhooks, which differ in another deployment or for a recreated tenant."""
+"""The kinds of bucket configuration that refer to apps, buckets, remotes or webhooks.
+
+These references are not valid in another deployment or for a recreated tenant.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +54,7 @@ class BucketRequest:
     bucket: str
     origin: Origin
     into: str | None = None
-    """An existing bucket of the same tenant that gets the objects instead."""
+    """An existing bucket of the same tenant to restore into instead of the original."""
     allow_recreated_tenant: bool = False
     ignore_new_defaults: bool = False
 
@@ -65,7 +68,7 @@ class SavedBucket:
     state: Row
     documents: list[Row]
     is_from_here: bool
-    """Whether this deployment made the backup, so that the ids in it mean the same things."""
+    """Whether this deployment created the backup, in which case the ids in it are valid here."""
 
     @classmethod
     def read(cls, tables: SavedTables, name: str, region: str, *, is_from_here: bool) -> SavedBucket:
@@ -91,7 +94,10 @@ class SavedBucket:
 
 
 def destination(options: Options, saved: SavedBucket, request: BucketRequest, say: Callable[[str], None]) -> Bucket:
-    """Return the bucket to write into. Raise `BackupFailed` if it or its tenant may be somebody else's."""
+    """Return the bucket to restore into, recreating it if necessary.
+
+    Raise `BackupFailed` if the bucket or its tenant may belong to a different customer.
+    """
     name, owner = request.into or request.bucket, saved.tenant["name"]
     present = Bucket.objects.select_related("tenant", "region").filter(name=name).first()
     if present is not None and present.tenant.name != owner:
@@ -179,7 +185,7 @@ def _unconfirmed_log_target(saved: SavedBucket, tenant: Tenant) -> str | None:
 
 
 def _number(control: Connection, regional: Connection, saved: SavedBucket) -> int:
-    """Return the old number, unless another bucket has or had it: rows that name it would mean that bucket."""
+    """Return the bucket's original id, or a new id if another bucket has used it and rows may still refer to it."""
     query = f"SELECT FROM {BUCKET_STATE} WHERE bucket_id = %s AND created <> %s::timestamptz"
     was_used = regional.execute(query, [saved.id, saved.state["created"]]).fetchone() is not None
     if was_used or Bucket.objects.filter(pk=saved.id).exists():
@@ -191,7 +197,7 @@ def _number(control: Connection, regional: Connection, saved: SavedBucket) -> in
 
 
 def _insert(connection: Connection, table: str, row: Mapping[str, object], *, without: str = "") -> None:
-    """Text becomes what its column is."""
+    """Insert a row. PostgreSQL casts text values to the types of their columns."""
     values = {name: value for name, value in row.items() if name != without}
     connection.execute(
         sql.SQL("INSERT INTO {} ({}) VALUES ({})").format(

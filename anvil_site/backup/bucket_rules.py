@@ -42,7 +42,10 @@ class _Conflict:
 
 
 class BucketRules:
-    """The constructor reads the bucket's settings through Django; the methods work on the temporary tables."""
+    """The destination bucket's restrictions on restored versions.
+
+    The constructor reads the bucket's settings through Django. The methods operate on the temporary tables.
+    """
 
     def __init__(self, saved: SavedBucket, bucket: Bucket, *, ignore_new_defaults: bool) -> None:
         state = BucketStateRow.objects.get(bucket_id=bucket.pk)
@@ -67,7 +70,10 @@ class BucketRules:
         ]
 
     def apply_to_all(self, connection: Connection, report: Report) -> None:
-        """Leave out what could not be read in this bucket. Raise `BackupFailed` if it does not accept the rest."""
+        """Exclude versions that would be unreadable in this bucket.
+
+        Raise `BackupFailed` if any remaining version conflicts with the bucket's settings.
+        """
         leave_out(connection, "key = ''", {}, _INVALID_KEY, report)
         if not self._has_old_number:
             leave_out(connection, "seal IS NOT NULL", {}, "SSE-C and SSE-KMS bind it to the original bucket", report)
@@ -124,7 +130,10 @@ def _structural_conflicts(state: BucketStateRow) -> Iterator[_Conflict]:
 
 
 def _default_conflicts(saved: SavedBucket, state: BucketStateRow, encryption: str | None) -> Iterator[_Conflict]:
-    """Defaults that the backup's bucket had too are no conflict: the versions were stored beside them before."""
+    """Yield a conflict for each encryption or retention default that is new since the backup.
+
+    Unchanged defaults are ignored, because the versions already coexisted with them.
+    """
     now, then = _encryption(encryption), _encryption(saved.document(DocumentKind.ENCRYPTION))
     if now.algorithm != PLAIN_DEFAULT.algorithm and (now.algorithm, now.key) != (then.algorithm, then.key):
         reason = f"are not encrypted with {now.algorithm}, which is the bucket's default now. {_OVERRIDE}"

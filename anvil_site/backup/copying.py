@@ -1,4 +1,4 @@
-"""Copies blobs from the cluster's stores to a place of backups."""
+"""Copies blobs from the cluster's stores to a backup target."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ from dataplane.shards.fragments import TooFewFragmentsError
 _BLOBS_AT_ONCE: Final = 4
 _PAGE: Final = 64
 _LOOKUPS: Final = 5
-"""How often a blob is looked up again because its shards were moved while it was read."""
+"""The maximum number of lookups of a blob whose shards keep moving while it is read."""
 _MOST_FAILED: Final = 10_000
 
 
 @dataclass(slots=True)
 class Copied:
     replaced: int = 0
-    """How many of the written files replaced damaged ones."""
+    """The number of damaged files that were replaced."""
     unreadable: list[str] = field(default_factory=list)
     """Blobs that have lost too many shards."""
     deleted: list[str] = field(default_factory=list)
@@ -36,7 +36,7 @@ class Copied:
 
 
 async def copy_unusable(options: Options, target: Target, blobs: Iterable[StoredBlob], progress: Progress) -> Copied:
-    """Write the files of those blobs that are missing or damaged in the place."""
+    """Copy the blobs whose files are missing or damaged in the target."""
     wanted = (blob for blob in blobs if not blob.is_usable)
     async with open_inspection(options, await asyncio.to_thread(local_stores, options)) as opened:
         copier = _Copier(target, opened, progress)

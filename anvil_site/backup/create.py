@@ -1,8 +1,7 @@
-"""Makes a backup while the nodes run: rows of one instant first, then the content that the target does not have yet.
+"""Creates an online backup: first a snapshot of the metadata, then the content that the target lacks.
 
-The lease that keeps others from doing the same also holds the content: see `backup_rows`. The databases' transactions
-end before the first blob is read, so a backup that takes hours does not keep them from cleaning up.
-Must not know: the command line.
+The lease that prevents concurrent backups also delays the removal of deleted content (see `backup_rows`). The database
+transactions end before the first blob is read, so a long backup does not block vacuuming.
 """
 
 from __future__ import annotations
@@ -36,7 +35,10 @@ from dataplane.metadata.redundancy.backup_rows import LEASE_NAME
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 
 HOLD_SECONDS: Final = 24 * 3600
-"""The longest that a backup may keep deleted content from being removed. The next one goes on where it ended."""
+"""The maximum time for which a backup may delay the removal of deleted content.
+
+If a backup times out, the next one reuses the content that it copied.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,12 +46,12 @@ class Created:
     manifest: Manifest
     deployment: str
     repaired: int
-    """How many damaged content files were copied again."""
+    """The number of damaged content files that were copied again."""
     removed: list[str]
     foreign: list[str]
-    """Backups in the place that are not known to be this deployment's, and are therefore kept."""
+    """Backups in the target that are retained because they are not known to belong to this deployment."""
     problems: list[str]
-    """Damage that remains, and why old content was not removed."""
+    """Messages that describe unrepaired damage or explain why old content was not removed."""
 
 
 async def create(
@@ -61,9 +63,9 @@ async def create(
     verify: bool = False,
     adopt: bool = False,
 ) -> Created:
-    """Make a backup, read all of it again if `verify` is set, and then remove all but the newest `keep`.
+    """Create a backup, verify it if `verify` is set, and then remove all but the newest `keep` backups.
 
-    `progress` counts what is written. Raise `BackupFailed`, `LeaseLostError`, `MetadataUnavailable`.
+    `progress` counts the data written. May raise `BackupFailed`, `LeaseLostError` or `MetadataUnavailable`.
     """
 
     async def work(leases: LeaseRows, lease: HeldLease) -> Created:
@@ -95,11 +97,11 @@ class _Backup:
         self._progress = progress
         self._previous_end = math.inf
         self._latest_reused = -math.inf
-        """The latest modification time among the files that this backup took over from earlier ones."""
+        """The latest modification time of the files reused from earlier backups."""
         self.replaced = 0
 
     async def copy(self, leases: LeaseRows, lease: HeldLease) -> Manifest:
-        """Write everything but the manifest, and return that."""
+        """Write the backup's metadata and content, and return the manifest without writing it."""
         try:
             async with asyncio.timeout(HOLD_SECONDS) as limit:
                 await hold_content(leases, lease, None)  # Before the instant, so that nothing of it can be gone.
@@ -142,7 +144,7 @@ class _Backup:
 
 
 def write_rows(options: Options, target: Target, progress: Progress) -> Manifest:
-    """Everything but the blobs, as of one instant; the manifest is for the caller to write."""
+    """Write the tables and the blob list from one snapshot. Return the manifest, which the caller must write."""
     with one_instant(urls_by_alias(options), tables_of(GLOBAL_ALIAS)) as instant:
         backup_id = new_id(instant.moment)
         if backup_id in complete_backups(target):

@@ -54,7 +54,10 @@ class Deployment:
 
     @classmethod
     def of(cls, options: Options) -> Deployment:
-        """Raise `BackupFailed` if a database is unreachable or does not know the region."""
+        """Identify the configured deployment.
+
+        Raise `BackupFailed` if a database is unreachable or the region is not registered.
+        """
         with connected(urls_by_alias(options)[GLOBAL_ALIAS]) as control:
             row = control.execute("SELECT created_at FROM control_region WHERE name = %s", [options.region]).fetchone()
         if row is None:

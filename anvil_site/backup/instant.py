@@ -1,9 +1,8 @@
-"""Both databases at one instant.
+"""Takes a consistent snapshot of the global and regional databases.
 
-No snapshot spans two databases. So the global one is held still while both snapshots are taken: its tables are locked
-against changes, reads go on. Nothing in it changes between its snapshot and that of the regional database: the instant
-of the latter is that of both. It takes milliseconds, for only administrators' commands write to these tables.
-Must not know: what is read.
+A PostgreSQL snapshot cannot span two databases, so the global tables are locked against writes while one snapshot is
+taken in each. Both snapshots therefore show the state at the time of the regional one. The lock does not block reads,
+and lasts only milliseconds because only administrative commands write to these tables.
 """
 
 from __future__ import annotations
@@ -25,22 +24,25 @@ Connection = psycopg.Connection[Any]
 
 _ATTEMPTS: Final = 30
 _LOCK_TIMEOUT: Final = "400ms"
-"""The time for locking all tables. A request that writes two of them can deadlock with the backup, so the backup must
-give way before PostgreSQL's `deadlock_timeout` of one second makes the request fail."""
+"""The timeout for locking all tables.
+
+A request that writes to two of them can deadlock with the backup. The backup must back off before PostgreSQL's
+one-second `deadlock_timeout` fails the request.
+"""
 _PAUSE_SECONDS: Final = 0.5
 
 
 @dataclass(frozen=True, slots=True)
 class Instant:
     moment: datetime
-    """By the regional database's clock."""
+    """The time of the snapshot, according to the regional database's clock."""
     connections: Mapping[str, Connection]
-    """By alias: transactions that read the state of the instant."""
+    """The connections whose transactions read from the snapshot, by database alias."""
 
 
 @contextmanager
 def one_instant(urls: Mapping[str, str], global_tables: Sequence[str]) -> Iterator[Instant]:
-    """`urls` of the databases by alias. Raises `BackupFailed`."""
+    """Yield a consistent snapshot of both databases, or raise `BackupFailed`. `urls` is keyed by database alias."""
     with ExitStack() as stack:
         connections = {}
         for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS):
@@ -60,7 +62,10 @@ def one_instant(urls: Mapping[str, str], global_tables: Sequence[str]) -> Iterat
 
 @contextmanager
 def connected(url: str) -> Iterator[Connection]:
-    """What is not committed is undone. Raises `BackupFailed`."""
+    """Yield a connection and roll back uncommitted changes on exit.
+
+    Raise `BackupFailed` if the database is unreachable.
+    """
     try:
         with psycopg.connect(url, prepare_threshold=None) as connection:
             try:
@@ -72,7 +77,7 @@ def connected(url: str) -> Iterator[Connection]:
 
 
 def take_time(connection: Connection) -> None:
-    """The transaction has no time limits as those of requests have."""
+    """Disable the statement and idle timeouts for the current transaction."""
     connection.execute("SET LOCAL statement_timeout = 0")
     connection.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
 

@@ -1,7 +1,4 @@
-"""What a backup says of itself, and where its files lie. Each has a manifest, written last: without it there is none.
-
-Must not know: how files are written, databases.
-"""
+"""Defines the manifest and file layout of a backup. The manifest is written last and marks the backup as complete."""
 
 from __future__ import annotations
 
@@ -24,7 +21,7 @@ _DEPLOYMENT: Final = "deployment"
 _ID: Final = re.compile(r"[0-9]{8}T[0-9]{6}Z")
 
 File = dict[str, Any]
-"""As `packed_files` describes one."""
+"""A file description, as returned by `PackedFile.close`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,19 +30,22 @@ class Manifest:
 
     id: str
     instant: str
-    """When both databases were in the state that was backed up, by the regional database's clock."""
+    """The time of the snapshot, according to the regional database's clock."""
     region: str
     version: str
-    """Of the program that wrote it."""
+    """The version of Anvil that wrote the backup."""
     keys: dict[str, str]
-    """By the ids of the server keys: a text that only the right key opens."""
+    """A check value for each server key id, which only the correct key can decrypt."""
     migrations: dict[str, list[str]]
     sequences: dict[str, dict[str, int]]
-    """By database and name: the last number that was given out."""
+    """The last value of each sequence, by database and sequence name."""
     tables: list[File]
-    """Each also with `database`, `table`, `columns`, `rows`."""
+    """The descriptions of the table files, with the extra fields `database`, `table`, `columns` and `rows`."""
     blobs: File
-    """A line for each blob: id and length of its file. Also with `count` and `content_bytes`."""
+    """The description of the blob list, with the extra fields `count` and `content_bytes`.
+
+    Each line of the list contains a blob id and the length of its file.
+    """
     unreadable: list[str] = field(default_factory=list)
     """Blobs that had lost too many shards to be read."""
     format: int = FORMAT
@@ -64,7 +64,7 @@ def folder_of(backup_id: str) -> str:
 
 
 def blob_file(blob_id: str) -> str:
-    """Ordered as the ids are; those of four hours and a half lie in one folder."""
+    """Return the path of a blob's file. Paths sort in id order, and each folder covers about 4.5 hours of ids."""
     return f"{BLOBS}/{blob_id[:6]}/{blob_id}"
 
 
@@ -89,13 +89,13 @@ def manifest_file(backup_id: str) -> str:
 
 
 def completion_times(target: Target) -> dict[str, float]:
-    """Return when each complete backup got its manifest, by the clock of the place."""
+    """Return the time at which each backup's manifest was written, according to the target's clock."""
     found = ((entry.name.split("/")[1], entry) for entry in target.entries(BACKUPS))
     return {name: entry.modified for name, entry in found if is_backup_id(name) and entry.name == manifest_file(name)}
 
 
 def complete_backups(target: Target) -> list[str]:
-    """The ids, oldest first."""
+    """Return the ids of the complete backups, oldest first."""
     return sorted(completion_times(target))
 
 
@@ -108,7 +108,10 @@ def read_deployment(target: Target, backup_id: str) -> str | None:
 
 
 def read_manifest(target: Target, backup_id: str) -> Manifest:
-    """Raise `DamagedFile` if it has changed, and `BackupFailed` if it has another format."""
+    """Read a backup's manifest.
+
+    Raise `DamagedFile` if it is corrupt, or `BackupFailed` if its format is unsupported.
+    """
     name = manifest_file(backup_id)
     text = _read_checked(target, name, _digests(target, backup_id)[:1])
     document = json.loads(text)
@@ -121,7 +124,10 @@ def read_manifest(target: Target, backup_id: str) -> Manifest:
 
 
 def chosen(target: Target, asked: str | None) -> Manifest:
-    """The newest backup; or the newest one up to a time, which may be cut off: `20261231` is that whole day."""
+    """Return the manifest of the newest backup, or of the newest one up to the time `asked`.
+
+    The time may be truncated: `20261231` includes that whole day.
+    """
     found = complete_backups(target)
     if not found:
         raise BackupFailed(f"{target} has no backup")

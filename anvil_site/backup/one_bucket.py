@@ -1,8 +1,7 @@
-"""Brings one bucket of a backup back into a cluster that is in use: all versions of the keys that are not there now.
+"""Restores a single bucket into a live cluster, with all versions of each key that is currently absent.
 
-Rows of the backup are put into temporary tables first. Then some keys at a time become visible, with all that belongs
-to them, in one transaction: killed anywhere, the same command goes on with the rest.
-Must not know: the command line.
+The backup's rows are first loaded into temporary tables. Each batch of keys then becomes visible in one transaction, so
+an interrupted restore can be resumed by running the same command again.
 """
 
 from __future__ import annotations
@@ -90,7 +89,7 @@ class BucketRestore:
         self._settings = write_settings(options)
 
     async def run(self, request: BucketRequest) -> None:
-        """Restore the keys that the destination lacks. Raise `BackupFailed`, `ShardFailure`, `DomainError`."""
+        """Restore the keys that the destination lacks. May raise `BackupFailed`, `ShardFailure` or `DomainError`."""
         with connected(urls_by_alias(self._options)[REGIONAL_ALIAS]) as connection:
             await asyncio.to_thread(_require_session, connection)
             saved, bucket, rules = await in_thread(self._prepare, request)
@@ -178,7 +177,7 @@ class BucketRestore:
         raise BackupFailed(f"the content of {keys[0]!r} is deleted again and again while it is restored")
 
     async def _write(self, blob: BlobRecord, engine: Engine) -> BlobRecord:
-        """Under a new name: its old shards may be on their way out."""
+        """Write a blob's shards under a new id, because its old shards may be in the process of being deleted."""
         blob = replace(blob, coded_as=new_blob_id())
         written = await write_content(engine.transport, blob, read_blob(self._target, blob), self._settings)
         self._progress.blobs += 1
@@ -186,7 +185,7 @@ class BucketRestore:
         return written
 
     def _report_other_rows(self, saved: SavedBucket, bucket: BucketRecord) -> None:
-        """Name what the bucket had besides objects and does not have now."""
+        """Report the PersonalDB groups and the text index that the bucket had in the backup and now lacks."""
         groups = PersonalDbGroupRow.objects.filter(bucket_id=bucket.id)
         for group in self._tables.rows(PERSONALDB_GROUP, bucket_id=str(saved.id)):
             if not groups.filter(name=group["name"]).exists():

@@ -1,7 +1,4 @@
-"""Sorts any number of names in little memory: what is too much goes through temporary files.
-
-Must not know: what the names are of.
-"""
+"""Sorts any number of names in bounded memory, using an external merge sort."""
 
 from __future__ import annotations
 
@@ -13,13 +10,13 @@ from itertools import islice
 from typing import IO, Final
 
 RUN_NAMES: Final = 10_000
-"""So many are sorted in memory: a megabyte."""
+"""The number of names that are sorted in memory at a time (about a megabyte)."""
 RUNS_AT_ONCE: Final = 32
-"""So many files of one length are merged into one, so that few are open."""
+"""The number of equally long runs that are merged into one, which limits the number of open files."""
 
 
 def in_order(names: Iterable[str]) -> Iterator[str]:
-    """All are read before the first is given. Raises `OSError` where the folder of temporary files is full."""
+    """Read all names, then yield them in sorted order. Raise `OSError` if the temporary directory is full."""
     rest = iter(names)
     levels: list[list[IO[str]]] = []
     try:

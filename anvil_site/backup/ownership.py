@@ -1,7 +1,7 @@
-"""Decides whether a deployment may write to a place, and which of the backups there it may remove.
+"""Decides whether a deployment may write to a backup target, and which backups it may remove.
 
-A place has one owner, because its backups share their content files and the lease that keeps a removal from racing
-with a backup exists only within one deployment.
+A target has a single owner. Its backups share content files, and the lease that prevents a removal from racing with a
+backup is only effective within one deployment.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ _FORMAT: Final = 1
 
 
 class ForeignPlaceError(BackupFailed):
-    """The place belongs to another deployment."""
+    """The backup target belongs to another deployment."""
 
 
 class Claimant(Protocol):
-    """The deployment that wants to use a place."""
+    """A deployment that requests the use of a backup target."""
 
     @property
     def id(self) -> str: ...
@@ -32,7 +32,7 @@ class Claimant(Protocol):
     def region(self) -> str: ...
 
     def has_made(self, target: Target, backup_id: str) -> bool:
-        """Return whether it made this backup, which has no deployment id. May raise `DamagedFile`."""
+        """Return whether this deployment created a backup that has no deployment id. May raise `DamagedFile`."""
         ...
 
 
@@ -47,20 +47,23 @@ class _Owner:
 
 @dataclass(frozen=True, slots=True)
 class Holdings:
-    """The complete backups of a place, oldest first."""
+    """The complete backups in a target, grouped by ownership and sorted oldest first."""
 
     own: list[str]
     foreign: list[str]
-    """Not known to be the owner's. They are never removed."""
+    """Backups that are not known to belong to the owner. They are never removed."""
 
 
 def require_usable(target: Target, claimant: Claimant) -> None:
-    """Raise `ForeignPlaceError` if `claim` would. Write nothing."""
+    """Check that the claimant could claim the target, without writing to it. Raise `ForeignPlaceError` if not."""
     _decide(target, claimant, _read_owner(target), adopt=False)
 
 
 def claim(target: Target, claimant: Claimant, *, adopt: bool = False) -> Holdings:
-    """Record the claimant as the owner. Raise `ForeignPlaceError` if the place is another's, unless `adopt` is set."""
+    """Record the claimant as the target's owner.
+
+    Raise `ForeignPlaceError` if the target belongs to another deployment, unless `adopt` is set.
+    """
     before = _read_owner(target)
     owner, holdings = _decide(target, claimant, before, adopt=adopt)
     if owner != before:
@@ -100,7 +103,10 @@ def _region_of(target: Target, owner: _Owner | None, found: list[str]) -> str | 
 
 
 def _read_owner(target: Target) -> _Owner | None:
-    """Return None if the file is missing or unreadable. The newest backup decides then."""
+    """Read the owner file, or return None if it is missing or unreadable.
+
+    Without the file, the newest backup determines the owner.
+    """
     try:
         fields = json.loads(read_file(target, OWNER_FILE))
         if fields["format"] != _FORMAT:

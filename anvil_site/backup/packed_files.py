@@ -1,7 +1,7 @@
-"""Files of a backup that hold names of people's things: compressed, then encrypted under the server key.
+"""Reads and writes the compressed and encrypted files that hold a backup's metadata.
 
-Encryption is that of objects: segments under a data key, which is wrapped by the server key and bound to the file's
-name. Must not know: what is in the files.
+The files are encrypted like objects: in segments, with a data key that is wrapped by the server key and bound to the
+file name.
 """
 
 from __future__ import annotations
@@ -19,15 +19,15 @@ from dataplane.errors import EncryptionKeyMissing
 
 SEGMENT_BYTES: Final = 1 << 20
 _GZIP: Final = 31
-"""`wbits` of zlib for gzip's format."""
+"""The zlib `wbits` value that selects the gzip format."""
 _FAST: Final = 1
 
 
 class PackedFile:
-    """One being written. `close` or `abandon` it."""
+    """A writer for a compressed and encrypted file. The caller must call `close` or `abandon`."""
 
     def __init__(self, target: FileSink, name: str, envelope: Envelope | None) -> None:
-        """Without `envelope` it is compressed only."""
+        """Create the file. If `envelope` is None, it is compressed but not encrypted."""
         self._name = name
         self._writing = target.create(name)
         self._encryption: Encryption | None = None
@@ -46,7 +46,7 @@ class PackedFile:
             del self._waiting[:SEGMENT_BYTES]
 
     def close(self) -> dict[str, Any]:
-        """What `unpacked` needs, and how to see that nothing has changed."""
+        """Commit the file and return the description that `unpacked` needs to verify and decrypt it."""
         self._waiting += self._compressor.flush()
         while len(self._waiting) > SEGMENT_BYTES:
             self._put(bytes(self._waiting[:SEGMENT_BYTES]), last=False)
@@ -72,7 +72,7 @@ class PackedFile:
 
 
 def verified(target: FileSource, described: dict[str, Any]) -> Iterator[bytes]:
-    """The file's bytes. Raises `DamagedFile` at its end where one of them has changed."""
+    """Yield a file's raw bytes. Raise `DamagedFile` at the end if its size or checksum is wrong."""
     digest, size = hashlib.sha256(), 0
     for chunk in target.read(described["file"]):
         digest.update(chunk)
@@ -85,7 +85,10 @@ def verified(target: FileSource, described: dict[str, Any]) -> Iterator[bytes]:
 
 
 def unpacked(target: FileSource, described: dict[str, Any], envelope: Envelope | None) -> Iterator[bytes]:
-    """What was written, in pieces of any size. `envelope` None: for files without encryption. Raises `BackupFailed`."""
+    """Yield a file's decrypted and decompressed content in chunks of arbitrary size.
+
+    `envelope` may be None for an unencrypted file. Raise `BackupFailed` if the file cannot be read.
+    """
     name = described["file"]
     decompressor = zlib.decompressobj(_GZIP)
     try:
@@ -103,7 +106,7 @@ def unpacked(target: FileSource, described: dict[str, Any], envelope: Envelope |
 
 
 def lines(pieces: Iterable[bytes]) -> Iterator[bytes]:
-    """Without their ends."""
+    """Split a stream of chunks into lines, without line terminators."""
     rest = b""
     for piece in pieces:
         *whole, rest = (rest + piece).split(b"\n")

@@ -1,4 +1,4 @@
-"""Tells the operator what is paused after a restore, and how to resume it."""
+"""Reports which activities are paused after a restore, and how to resume them."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from control.services.accounts.pausing import resume_command
 
 @dataclass(frozen=True, slots=True)
 class PausedWork:
-    """The command that resumes each, by its name."""
+    """The paused remotes, webhooks and schedules, each as a mapping from name to resume command."""
 
     remotes: dict[str, str]
     webhooks: dict[str, str]
@@ -32,7 +32,7 @@ def paused_work(region: str) -> PausedWork:
 
 
 def advice(paused: PausedWork, options: Options) -> list[str]:
-    """Return the lines that say what to do next."""
+    """Return the lines of instructions that are shown to the operator after a restore."""
     commands = [*paused.remotes.values(), *paused.webhooks.values(), *paused.schedules.values()]
     lines = []
     if commands:

@@ -1,7 +1,4 @@
-"""From what people write for a place of backups to the place itself.
-
-Must not know: files of backups.
-"""
+"""Parses backup locations and opens the corresponding targets."""
 
 from __future__ import annotations
 
@@ -20,7 +17,7 @@ from control.backup_place import BackupPlace
 
 
 def parse_place(text: str, environment: Mapping[str, str]) -> BackupPlace:
-    """`/folder`, `s3://BUCKET/FOLDER` or `ALIAS:BUCKET/FOLDER`. Raises `UsageMistaken`."""
+    """Parse `/folder`, `s3://BUCKET/FOLDER` or `ALIAS:BUCKET/FOLDER`. Raise `UsageMistaken` if it is invalid."""
     aliases = read_aliases(environment)
     found = location(text, aliases)
     if isinstance(found, Local):

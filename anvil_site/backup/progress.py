@@ -1,4 +1,4 @@
-"""How far a backup, its verification or its restore has come, for whoever waits."""
+"""Progress counters for creating, verifying or restoring a backup."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Verifies a backup and copies its missing or damaged content again from the cluster that owns the place."""
+"""Verifies a backup and replaces missing or damaged content from the cluster that owns the target."""
 
 from __future__ import annotations
 
@@ -25,11 +25,14 @@ from dataplane.metadata.tasks.lease_rows import LeaseRows
 class Repair:
     repaired: int
     problems: list[str]
-    """A sentence for each file that is still missing or damaged."""
+    """A message for each file that is still missing or damaged."""
 
 
 async def repair(options: Options, target: Target, manifest: Manifest, progress: Progress) -> Repair:
-    """Raise `BackupFailed`, `LeaseLostError`, `MetadataUnavailable`."""
+    """Verify and repair a backup under the backup lease.
+
+    May raise `BackupFailed`, `LeaseLostError` or `MetadataUnavailable`.
+    """
 
     async def work(leases: LeaseRows, lease: HeldLease) -> Repair:
         await release_content(leases, lease)
@@ -40,7 +43,7 @@ async def repair(options: Options, target: Target, manifest: Manifest, progress:
 
 
 async def hold_content(leases: LeaseRows, lease: HeldLease, before: str | None) -> None:
-    """Keep deleted blobs on the drives if they were created before that time, or all of them for None."""
+    """Delay the removal of deleted blobs created before `before`, or of all deleted blobs if it is None."""
     if not await leases.save_cursor(lease.name, lease.holder, lease.token, {INSTANT: before}):
         raise BackupFailed("the lease of the backup was lost: start it again")
 
@@ -56,7 +59,10 @@ async def check_and_repair(
     progress: Progress,
     wanted: Callable[[StoredBlob], bool] = lambda _: True,
 ) -> Repair:
-    """Read the metadata and the `wanted` blobs, then repair. The caller holds the lease and owns the place."""
+    """Verify the metadata and the `wanted` blobs, and repair damaged blobs.
+
+    The caller must hold the lease and own the target.
+    """
     problems = await asyncio.to_thread(lambda: list(verify_metadata(target, manifest, progress)))
     if await asyncio.to_thread(find_damage, target, manifest.blobs):
         return Repair(0, problems)

@@ -1,9 +1,10 @@
-"""Puts a backup into a cluster that is running and holds nothing: any number of nodes and drives.
+"""Restores a backup into a running, empty cluster with any number of nodes and drives.
 
-Content first, each blob with its row; then the rows of the region, in one transaction; those of the global database
-last, so that nobody sees a bucket before all that is in it. Killed anywhere, the same restore goes on where it was.
-Each load records in its own transaction that it has happened, because clients may write as soon as the last one has.
-Must not know: the command line.
+The blobs are restored first, each with its row. The regional rows follow in one transaction. The global rows come last,
+so that no bucket is visible before its contents.
+
+An interrupted restore resumes when it is run again. Each load records its completion in its own transaction, because
+clients may start writing as soon as the last one commits.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ _LOOK_SECONDS: Final = 10.0
 _PAGE: Final = 64
 _BLOBS_AT_ONCE: Final = 4
 _MOST_DAMAGED: Final = 1000
-"""Of more the place itself is wrong."""
+"""The maximum number of damaged blob files to tolerate. More indicate a problem with the target itself."""
 _NULL: Final = b"\\N"
 _BUCKETS: Final = "SELECT EXISTS (SELECT FROM control_bucket)"
 _OBJECTS: Final = "SELECT EXISTS (SELECT FROM object_version)"
@@ -74,16 +75,16 @@ _MARK: Final = f"UPDATE {LEASE} SET cursor = cursor || %s::jsonb WHERE name = '{
 class Request:
     origin: Origin
     region_only: bool = False
-    """The global database is intact and keeps its rows."""
+    """Whether to restore only the regional database, because the global one is intact."""
     without_pgvector: bool = False
 
 
 @dataclass(slots=True)
 class Losses:
-    """The content that was left out."""
+    """The content that could not be restored."""
 
     damaged: list[str] = field(default_factory=list)
-    """A sentence for each file that is missing or has changed."""
+    """A message for each missing or corrupt file."""
     unreadable: list[str] = field(default_factory=list)
     """Blobs that the cluster had already lost when the backup was made."""
 
@@ -154,7 +155,7 @@ def lacks_pgvector(regional_url: str, manifest: Manifest) -> bool:
 
 @asynccontextmanager
 async def all_stores(options: Options, node: RunningNode) -> AsyncIterator[Engine]:
-    """With the other nodes of the cluster that live."""
+    """Open an engine that can reach the stores of this node and of all live peers."""
     async with open_engine(options, node, pool_size=_POOL_SIZE) as engine:
         if node.cluster_addresses:
             membership = Membership()
@@ -165,7 +166,7 @@ async def all_stores(options: Options, node: RunningNode) -> AsyncIterator[Engin
 
 
 def require_fit(options: Options, manifest: Manifest) -> None:
-    """Raises `BackupFailed` where this cluster cannot read the backup."""
+    """Raise `BackupFailed` if this cluster's keys, version or region are incompatible with the backup."""
     require_keys(manifest.keys, *options.secret_keys, manifest.id)
     _require_version(manifest)
     if options.region != manifest.region:
@@ -212,7 +213,7 @@ def _require_empty(urls: Mapping[str, str], aliases: Sequence[str], begun: Mappi
 
 @dataclass(frozen=True, slots=True)
 class _Row:
-    """Of a blob, as the backup has it: columns in the form of COPY."""
+    """A blob's row in the backup, with its column values in COPY format."""
 
     values: list[bytes]
     blob: BlobRecord
@@ -272,7 +273,10 @@ class _Restore:
         await asyncio.to_thread(self._release_tasks)
 
     def _require_no_client_data(self) -> None:
-        """Without buckets, any objects are those of an interrupted restore."""
+        """Raise `BackupFailed` if clients have written to the cluster.
+
+        Objects without any bucket are ignored, because they come from an interrupted restore.
+        """
         alias, query = (REGIONAL_ALIAS, _OBJECTS) if self._request.region_only else (GLOBAL_ALIAS, _BUCKETS)
         with connected(self._urls[alias]) as connection:
             _require_unused(connection, query)
@@ -339,7 +343,7 @@ class _Restore:
             yield _Row(values, blob)
 
     async def _put(self, page: Sequence[_Row], columns: Sequence[str], engine: Engine) -> None:
-        """Shards first: a row that is there says that they are."""
+        """Restore a page of blobs. Shards are written before rows, so a row implies that its shards exist."""
         known = await asyncio.to_thread(self._known, [row.blob.id for row in page])
         waiting = iter([row for row in page if not known.get(row.blob.id)])
         placed: list[tuple[_Row, BlobRecord]] = []
@@ -369,7 +373,10 @@ class _Restore:
         await asyncio.to_thread(self._insert, placed, columns)
 
     def _known(self, blob_ids: Sequence[UUID]) -> dict[UUID, int]:
-        """Their references: 0 where the id is barred, since its files are being removed."""
+        """Return the reference count of each blob that has a row.
+
+        A count of 0 means that the id is unusable because its files are being removed.
+        """
         with connected(self._urls[REGIONAL_ALIAS]) as connection:
             found = connection.execute("SELECT id, refs FROM blob WHERE id = ANY (%s)", [list(blob_ids)])
             return dict(found.fetchall())
@@ -383,7 +390,7 @@ class _Restore:
 
 
 def _placed(row: _Row, blob: BlobRecord, columns: Sequence[str]) -> bytes:
-    """The row with where its shards are now."""
+    """Return a blob's row in COPY format, updated with the new placement of its shards."""
     new = {
         "k": b"%d" % blob.profile.k,
         "m": b"%d" % blob.profile.m,

@@ -1,4 +1,4 @@
-"""Removes old backups, and the content that only they needed. Files that no backup could have written stay."""
+"""Removes old backups and the content that only they refer to. Unrelated files in the target are left alone."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ from anvil_site.backup.verify import find_damage
 class Pruned:
     removed: list[str]
     problem: str | None = None
-    """Why not everything was removed."""
+    """The reason why pruning was incomplete, if it was."""
 
 
 def keep_newest(target: Target, own: Sequence[str], count: int) -> Pruned:
-    """Remove all but the last `count` of the `own` backups. The newest one that lacks no blob always stays.
+    """Remove all but the last `count` of the `own` backups. Always retain the newest backup that has all its blobs.
 
-    The caller must own the place, and no backup may be running there. A failure is returned as a problem: if it made
-    the backup fail, each repetition would push another old one out.
+    The caller must own the target, and no backup may be running there. A failure is returned rather than raised: if it
+    failed the backup, every retry would displace another old backup.
     """
     removed: list[str] = []
     try:
@@ -42,7 +42,7 @@ def keep_newest(target: Target, own: Sequence[str], count: int) -> Pruned:
 
 
 def _prune(target: Target, own: Sequence[str], count: int, removed: list[str]) -> str | None:
-    """Append each removed backup to `removed`. Return the reason if the content had to stay."""
+    """Remove old backups, appending their ids to `removed`. Return a reason if their content could not be removed."""
     complete = next((backup_id for backup_id in reversed(own) if _lacks_nothing(target, backup_id)), None)
     old = [backup_id for backup_id in own[: max(0, len(own) - count)] if backup_id != complete]
     for backup_id in old:
@@ -68,7 +68,10 @@ def _lacks_nothing(target: Target, backup_id: str) -> bool:
 
 
 def _intact_list(target: Target, backup_id: str) -> File:
-    """Check the list before it is used: damage would otherwise show only at its end, after the removals."""
+    """Verify a backup's blob list and return its description.
+
+    Damage would otherwise be detected only at the end of the list, after content had been removed.
+    """
     listed = read_manifest(target, backup_id).blobs
     if damage := find_damage(target, listed):
         raise DamagedFile(damage)

@@ -1,7 +1,4 @@
-"""A folder of a bucket as the place of backups, on any S3 store. Large files go up in parts, each held in memory.
-
-Must not know: what the files mean.
-"""
+"""Stores backups under a prefix in any S3 store. Large files are uploaded in parts, each buffered in memory."""
 
 from __future__ import annotations
 
@@ -15,11 +12,11 @@ from anvil_site.backup.target import BackupFailed, DamagedFile, Entry, Writing
 from anvil_site.s3client.store import Place, Store, StoredPart, Upload
 
 PART_BYTES: Final = 16 << 20
-"""Of 10,000 parts: 156 GiB, thirty times the largest blob."""
+"""The part size. With 10,000 parts it allows files of 156 GiB, thirty times the size of the largest blob."""
 
 
 class S3Target:
-    """`place`: the folder; its key is empty or ends with a slash."""
+    """A backup target in an S3 bucket. The key of `place` is the prefix, which is empty or ends with a slash."""
 
     def __init__(self, store: Store, place: Place, shown: str) -> None:
         self._store = store
@@ -113,5 +110,5 @@ class _ObjectWriting:
 
 
 def _integrity_headers(data: bytes) -> dict[str, str]:
-    """Have the store check the body. AWS also requires this in a bucket with a default retention."""
+    """Return the Content-MD5 header for `data`. AWS requires it in a bucket with a default retention."""
     return {"content-md5": base64.b64encode(hashlib.md5(data, usedforsecurity=False).digest()).decode()}

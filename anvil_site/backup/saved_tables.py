@@ -11,11 +11,14 @@ from anvil_site.backup.target import FileSource
 from dataplane.crypto.envelope import Envelope
 
 Row = Mapping[str, str | None]
-"""The text of each column, or None for NULL."""
+"""A row as a mapping from column name to text, with None for NULL."""
 
 
 class SavedTables:
-    """All methods raise `BackupFailed` if a file is damaged, at the latest after its last row."""
+    """A reader for the table files of a backup.
+
+    Reading a damaged file raises `BackupFailed`, at the latest after its last row.
+    """
 
     def __init__(self, source: FileSource, manifest: Manifest, envelope: Envelope) -> None:
         self._source = source

@@ -1,4 +1,4 @@
-"""Makes backups when their schedules say so: one node of the region each."""
+"""Runs scheduled backups. Each due backup is run by one node of the region."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class ScheduledBackups:
         return PeriodicJob("backups", self.run, _EVERY_SECONDS, REST_SECONDS)
 
     async def run(self) -> None:
-        """Raises what the last one failed with, after all that are due."""
+        """Run all due backups, then re-raise the last failure, if any."""
         failure: Exception | None = None
         while schedule := await in_thread(lambda: backup_schedules.take_due(self._options.region, self._node_id)):
             try:
@@ -71,7 +71,7 @@ class ScheduledBackups:
             logger.info("Backup made", extra={**facts, "removed": made.removed, "verified": verify})
 
     async def _report(self) -> None:
-        """Of the region, so that an alert does not depend on the node that failed."""
+        """Update the schedule metrics for the whole region, so that alerts do not depend on the node that failed."""
         standing = await in_thread(lambda: backup_schedules.standing(self._options.region))
         good = standing.schedules - standing.failed - standing.late
         for state, count in (("failed", standing.failed), ("late", standing.late), ("good", good)):

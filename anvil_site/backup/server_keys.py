@@ -1,7 +1,4 @@
-"""Whether the server keys here are those of a backup: found out before anything is written.
-
-Must not know: files, databases.
-"""
+"""Checks that the configured server keys match those of a backup before a restore writes anything."""
 
 from __future__ import annotations
 
@@ -16,14 +13,14 @@ _TEXT: Final = b"anvil"
 
 
 def sealed_proofs(keys: Mapping[str, bytes], backup_id: str) -> dict[str, str]:
-    """By the id of each key."""
+    """Return a check value encrypted with each key, by key id."""
     return {key_id: KeyRing(key_id, keys).seal(_TEXT, _context(backup_id))[1].hex() for key_id in keys}
 
 
 def first_unusable_key(
     proofs: Mapping[str, str], current_id: str, keys: Mapping[str, bytes], backup_id: str
 ) -> str | None:
-    """Return the id of a needed key that is missing here or is a different one, or None if all fit."""
+    """Return the id of the first required key that is missing or different, or None if all keys match."""
     ring = KeyRing(current_id, keys)
     for key_id, sealed in proofs.items():
         try:
@@ -34,7 +31,7 @@ def first_unusable_key(
 
 
 def require_keys(proofs: Mapping[str, str], current_id: str, keys: Mapping[str, bytes], backup_id: str) -> None:
-    """Raises `BackupFailed` with the names of the options that have to be changed."""
+    """Raise `BackupFailed`, naming the options to change, if a required key is missing or different."""
     key_id = first_unusable_key(proofs, current_id, keys, backup_id)
     if key_id is None:
         return

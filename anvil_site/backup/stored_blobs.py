@@ -1,7 +1,7 @@
-"""Compares a backup's list of blobs with the files of the place, and marks files that were found damaged.
+"""Compares a backup's blob list with the files in the target, and marks damaged files.
 
-A mark is an empty file beside the damaged one. It lets `anvil backup verify`, which needs no cluster, tell the next
-backup what to copy again.
+A mark is an empty file next to the damaged one. It lets `anvil backup verify`, which needs no cluster, record which
+blobs the next backup must copy again.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ _NAME: Final = re.compile(rf"{BLOBS}/[0-9a-f]{{6}}/([0-9a-f-]{{36}})(?:{re.escap
 class StoredBlob(NamedTuple):
     id: str
     modified: float | None
-    """None if the file is missing."""
+    """The file's modification time, or None if the file is missing."""
     is_damaged: bool
-    """The file is marked, or has the wrong length."""
+    """Whether the file is marked as damaged or has the wrong length."""
 
     @property
     def is_usable(self) -> bool:
@@ -45,7 +45,7 @@ def listed_blobs(target: Target, listed: File) -> Iterator[tuple[str, int]]:
 
 
 def stored_blobs(target: Target, listed: File) -> Iterator[StoredBlob]:
-    """Yield the state of each listed blob's file. The list and the place are both read once, in order."""
+    """Yield the state of each listed blob's file, in a single ordered pass over the list and the target."""
     entries = target.entries(BLOBS)
     entry = next(entries, None)
     for blob_id, size in listed_blobs(target, listed):

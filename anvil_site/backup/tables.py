@@ -1,7 +1,6 @@
-"""Rows of the databases as text, in the form of PostgreSQL's COPY: a line for each, columns separated by tabs.
+"""Dumps and loads tables in PostgreSQL's COPY text format, with one line per row and tab-separated columns.
 
-Which tables belong to a backup follows from the models, so that a new one is in it from its first day.
-Must not know: where the text goes to or comes from.
+The set of tables is derived from the Django models, so new tables are backed up automatically.
 """
 
 # ruff: noqa: S608 - names of tables are ours
@@ -35,12 +34,12 @@ from dataplane.metadata.models.trace import LogLineRow
 from dataplane.metadata.tasks.kinds import TaskKind
 
 DATABASES: Final = {"global": GLOBAL_ALIAS, "regional": REGIONAL_ALIAS}
-"""As a manifest names them."""
+"""The database aliases, by the names used in a manifest."""
 SCHEDULE: Final = "control_backupschedule"
 OF_THE_CLUSTER: Final = ("control_cell", "control_node", "control_store")
-"""Whoever restores a backup has others."""
+"""The tables that describe the cluster's topology. They are not backed up, because a restored cluster has its own."""
 DEPLOYMENT_LEASE: Final = "deployment"
-"""Nobody acquires this lease. Its cursor identifies the regional database, and no backup contains it."""
+"""The name of a lease that is never acquired or backed up. Its cursor identifies the regional database."""
 RESTORE_LEASE: Final = "restore"
 _LOG_LINE: Final = LogLineRow._meta.db_table
 _LEFT_OUT: Final = {
@@ -50,7 +49,7 @@ _LEFT_OUT: Final = {
         TRACE_WATCHER, TRACED,
     },
 }  # fmt: skip
-"""What is only of that moment, or is made again from the rest."""
+"""The tables that are not backed up because they are transient or can be rebuilt."""
 _ROWS: Final = {
     BLOB: "WHERE refs > 0 ORDER BY id",
     # Only metadata snapshots include this table.
@@ -63,7 +62,7 @@ BLOB_LIST: Final = f"""
     SELECT id, size + CASE WHEN encryption_key_id IS NULL THEN 0 ELSE ceil(size::numeric / segment_bytes) * 16 END
     FROM {BLOB} WHERE refs > 0 ORDER BY id
     """
-"""With the length of the content, as `coded_content` has it."""
+"""The query for the id and content length of each live blob. The length is as defined by `coded_content`."""
 
 
 def tables_of(alias: str) -> list[str]:
@@ -87,14 +86,14 @@ def rows_of(connection: Connection, table: str, columns: Sequence[str]) -> Gener
 
 
 def text_of(connection: Connection, query: sql.Composable) -> Generator[bytes, None, None]:
-    """A line with its end for each row."""
+    """Yield each row of the query as a newline-terminated line in COPY format."""
     with connection.cursor() as cursor, cursor.copy(sql.SQL("COPY ({}) TO STDOUT").format(query)) as copy:
         for line in copy:
             yield bytes(line)
 
 
 def load(connection: Connection, table: str, columns: Sequence[str], text: Iterator[bytes]) -> None:
-    """What `rows_of` gave, in pieces of any size."""
+    """Load the output of `rows_of` into a table. `text` may be split into chunks of any size."""
     names = sql.SQL(", ").join(map(sql.Identifier, columns))
     query = sql.SQL("COPY {} ({}) FROM STDIN").format(sql.Identifier(table), names)
     with connection.cursor() as cursor, cursor.copy(query) as copy:
@@ -103,14 +102,14 @@ def load(connection: Connection, table: str, columns: Sequence[str], text: Itera
 
 
 def unescaped(field: bytes) -> str | None:
-    """The text of a column as COPY wrote it; None is NULL."""
+    """Decode a column value in COPY format. Return None for NULL."""
     if field == b"\\N":
         return None
     return _ESCAPED.sub(lambda found: _CHARACTERS.get(found[1], found[1]), field).decode()
 
 
 def last_numbers(connection: Connection) -> dict[str, int]:
-    """Of the sequences that have given out any."""
+    """Return the last value of each sequence that has been used."""
     query = """
         SELECT sequencename, last_value FROM pg_sequences WHERE schemaname = current_schema() AND last_value IS NOT NULL
         """
@@ -118,7 +117,7 @@ def last_numbers(connection: Connection) -> dict[str, int]:
 
 
 def go_on_after(connection: Connection, numbers: Mapping[str, int]) -> None:
-    """No sequence gives out a number again."""
+    """Advance each sequence to at least the given value, so that no value is issued twice."""
     known: Mapping[str, Any] = last_numbers(connection)
     for name, last in numbers.items():
         wanted = [max(last, known.get(name, 1)), f'"{name}"']  # one that a later version has dropped is left out

@@ -1,7 +1,6 @@
-"""Replaces the rows of a database by those of a backup, within the caller's transaction.
+"""Replaces the rows of a database with those of a backup, within the caller's transaction.
 
-What belongs to the cluster itself stays: its nodes, drives, leases. Foreign keys are checked when it commits.
-Must not know: files, shards.
+The cluster's own nodes, drives and leases are preserved. Foreign keys are checked at commit.
 """
 
 # ruff: noqa: S608 - names of tables are ours
@@ -19,7 +18,7 @@ from dataplane.metadata.database.tables import JOURNAL, TASK, TEXT_INDEX, VECTOR
 from dataplane.metadata.journal.restored_journal import COUNT_AGAIN
 
 Texts = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
-"""Table, columns, and the rows as COPY has them."""
+"""The tables to load, each given as its name, its columns and its rows in COPY format."""
 
 _REGION: Final = "control_region"
 _CONTINUE: Final = (
@@ -49,7 +48,10 @@ def load_regional(connection: Connection, _region: str, texts: Texts) -> None:
 
 
 def load_regional_with_tasks_held(connection: Connection, region: str, texts: Texts) -> None:
-    """Load the rows while nodes run. A task would be dropped now, because its bucket or webhook is not there yet."""
+    """Load the regional rows and postpone all tasks until `release_tasks` is called.
+
+    Running nodes would otherwise drop tasks whose bucket or webhook has not been restored yet.
+    """
     load_regional(connection, region, texts)
     connection.execute(f"UPDATE {TASK} SET due = due + interval '{_HELD_DAYS} days'")
 
@@ -60,9 +62,9 @@ def release_tasks(connection: Connection) -> None:
 
 
 def load_global(connection: Connection, region: str, texts: Texts) -> None:
-    """Load the rows, with everything paused that would reach the original's receivers, replicas or backups.
+    """Load the global rows, and pause the webhooks, remotes and backup schedules inherited from the original cluster.
 
-    Nodes, drives and the cluster's own schedules keep their region, which has another number now.
+    This cluster's own schedules are paused too. They, the nodes and the drives are moved to the region's new id.
     """
     of_region = f"SELECT id, next_store_number FROM {_REGION} WHERE name = %s"
     before: Any = connection.execute(of_region, [region]).fetchone()

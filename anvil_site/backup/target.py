@@ -1,7 +1,7 @@
-"""Where backups lie, as the code that writes and reads them needs it; and a folder as such a place.
+"""Defines the interface of backup targets, and implements it for a local folder.
 
-Names are paths with `/`. A file appears only when it is complete, and is only ever replaced as a whole.
-Must not know: what the files mean.
+File names are slash-separated paths. A file becomes visible only when it is complete, and is always replaced
+atomically.
 """
 
 from __future__ import annotations
@@ -24,29 +24,29 @@ _LEFT_BEHIND_SECONDS: Final = 24 * 3600
 
 
 class BackupFailed(Exception):
-    """`str()` says what was wrong, with which file, and what to do."""
+    """A backup operation failed. The message describes the problem, the affected file and the remedy."""
 
 
 class DamagedFile(BackupFailed):
-    """It is missing or has changed; the others may be well."""
+    """A backup file is missing or corrupt. Other files may still be intact."""
 
 
 class Entry(NamedTuple):
     name: str
     size: int
     modified: float
-    """Unix seconds, by the clock of the place."""
+    """The modification time in Unix seconds, according to the target's clock."""
 
 
 class Writing(Protocol):
-    """A file that is there, under its name, after `commit`."""
+    """A file that is being written. It becomes visible under its name on `commit`."""
 
     def write(self, data: bytes) -> None: ...
 
     def commit(self) -> None: ...
 
     def abandon(self) -> None:
-        """Idempotent, and nothing after `commit`."""
+        """Discard the file. This is idempotent, and has no effect after `commit`."""
         ...
 
 
@@ -60,19 +60,19 @@ class FileSource(Protocol):
     """A place that files are read from."""
 
     def read(self, name: str) -> Iterator[bytes]:
-        """In chunks of a bounded size. Raises `DamagedFile` where there is no such file."""
+        """Yield a file's content in chunks of bounded size. Raise `DamagedFile` if the file does not exist."""
         ...
 
 
 class Target(FileSink, FileSource, Protocol):
-    """May be used by many threads. Every method raises `BackupFailed` where the place cannot be used."""
+    """A thread-safe storage location for backups. Every method raises `BackupFailed` if the location is unusable."""
 
     def entries(self, folder: str) -> Iterator[Entry]:
-        """All files below the folder, ordered by their names."""
+        """Yield all files under the folder, recursively, sorted by name."""
         ...
 
     def remove(self, name: str) -> None:
-        """Succeeds where there is nothing."""
+        """Delete a file if it exists."""
         ...
 
 
@@ -166,7 +166,7 @@ class _FileWriting:
 
 
 def _below(folder: Path, prefix: str) -> Iterator[Entry]:
-    """What a killed backup left unfinished is no file, and goes after a day."""
+    """Yield the files under a folder in name order. Skip unfinished files, and delete those older than a day."""
     try:
         found = os.scandir(folder)
     except FileNotFoundError:

@@ -19,7 +19,7 @@ _TIME: Final = re.compile(
 
 
 def last_second_of(text: str) -> datetime:
-    """Return the end of an ISO 8601 time that may be cut off. It is in UTC unless it has an offset."""
+    """Return the last second covered by a possibly truncated ISO 8601 time. The default time zone is UTC."""
     if match := _TIME.fullmatch(text):
         year, month, day, hour, minute, second, zone = match.groups()
         with suppress(ValueError, OverflowError):

@@ -1,4 +1,4 @@
-"""Reads the files of a backup again and reports what is missing or has changed. It needs no key and no database."""
+"""Checks a backup for missing or corrupt files. Verification needs neither keys nor a database."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from anvil_site.backup.target import BackupFailed, Target
 
 
 def verify(target: Target, manifest: Manifest, progress: Progress) -> Iterator[str]:
-    """Yield a sentence for each problem, and mark damaged content files for repair."""
+    """Yield a message for each problem in the backup, and mark damaged content files for repair."""
     yield from verify_metadata(target, manifest, progress)
     if find_damage(target, manifest.blobs) is None:
         yield from verify_content(target, manifest, progress)
@@ -60,7 +60,7 @@ def verify_content(
 
 
 def _mark(target: Target, blob: StoredBlob) -> str:
-    """Return an addition to the finding if the file needs a mark and cannot get one."""
+    """Mark a blob file as damaged if necessary. If that fails, return an explanation to append to the report."""
     try:
         if blob.is_usable:
             mark_damaged(target, blob.id)
