@@ -1,1 +1,1 @@
-"""Options: what may be set, how each is written, where its value comes from, and what is refused."""
+"""Defines, loads and validates the options of a node."""

@@ -1,4 +1,4 @@
-"""The first options of a node: where its data is, and the secrets that protect it. The others are in `options`."""
+"""The options for a node's storage, databases and secrets. The remaining options are in `options`."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The lines of an ENV_FILE, as people write and save them. Pure.
+"""Parses the file named by ENV_FILE.
 
-A line that could mean two things is refused by its number: the value may be a secret or name a database, and nobody
-would notice that it means something else. Lines without an option of ours belong to other programs that read the file.
+An ambiguous line is rejected and reported by line number, because a misread secret or database name could go unnoticed.
+Lines that set no Anvil option are never rejected, since other programs may share the file.
 """
 
 from __future__ import annotations
@@ -18,17 +18,23 @@ _QUOTED = re.compile(r"'.*'|\".*\"")
 
 
 def decoded(data: bytes) -> str:
-    """UTF-8, with or without a byte-order mark, or UTF-16, as Windows saves text. Raises UnicodeDecodeError."""
+    """Decode UTF-8, with or without a byte-order mark, or UTF-16 as saved by Windows.
+
+    Raise UnicodeDecodeError for invalid data.
+    """
     return data.decode(json.detect_encoding(data))
 
 
 def has_comment(text: str) -> bool:
-    """Whether what may be a comment stands behind a value."""
+    """Return whether a value appears to contain a trailing comment."""
     return _COMMENT.search(text) is not None
 
 
 def parse_env_file(text: str, options: Container[str]) -> tuple[dict[str, str], list[str]]:
-    """The values by name (the last one of a name), and what is wrong with lines whose name is in `options`."""
+    """Return the values by name, and error messages for ambiguous lines that set one of `options`.
+
+    If a name is repeated, its last value is used.
+    """
     clear, problems = [], []
     for number, line in enumerate(text.splitlines(), start=1):
         if line.lstrip().startswith(("#", ";")) or not (match := _LINE.fullmatch(line)):
@@ -41,7 +47,7 @@ def parse_env_file(text: str, options: Container[str]) -> tuple[dict[str, str], 
 
 
 def _problem(match: re.Match[str]) -> str:
-    """What to write instead of a line that may be misread; never with its value."""
+    """Return advice on rewriting an ambiguous line, or "" if it is clear. The advice never includes the value."""
     written = match["value"]
     if match["before"] not in ("", "export ") or match["sign"] != "=":
         return f"write {match['name']}= at the start of the line, without spaces"

@@ -1,4 +1,4 @@
-"""Options that are given and do nothing: an operator who set one expects something of it. Pure."""
+"""Detects options that are set but have no effect, so that the operator can be warned."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 def idle_options(environ: Mapping[str, str], options: Options, *, embedded: bool) -> list[str]:
-    """One line for each: what happens without it, and what to do. Never a value, which may hold a password."""
+    """Return a warning with advice for each ignored option. Values are omitted because they may contain passwords."""
     found = []
     if environ.get("DATABASE_URL"):
         used = "runs its own PostgreSQL" if embedded else "uses the databases of its own options"

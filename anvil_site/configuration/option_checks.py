@@ -1,7 +1,4 @@
-"""What single values do not show: options that contradict each other.
-
-Must not know where values come from.
-"""
+"""Validates combinations of options."""
 
 from __future__ import annotations
 
@@ -21,7 +18,7 @@ ADVICE_FOR_SECRETS = "a node with database URLs generates no secrets; set it, or
 
 
 def contradictions(options: Options) -> list[str]:
-    """One line for each."""
+    """Return an error message for each conflict between options."""
     problems = []
     urls = (options.global_database_url, options.regional_database_url)
     if any(urls) and not all(urls):
@@ -79,7 +76,7 @@ def contradictions(options: Options) -> list[str]:
 
 
 def with_comments(options: Options) -> list[str]:
-    """The variables whose value has ` #` in it. systemd and Docker pass on what stands there as part of the value."""
+    """Return the variables whose value contains ` #`. systemd and Docker treat such a comment as part of the value."""
     return [
         field.metadata["variable"]
         for field in dataclasses.fields(options)

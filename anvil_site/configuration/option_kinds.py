@@ -1,7 +1,4 @@
-"""The kinds of values an option may have: text in, typed value out, or a ValueError that says what is wrong.
-
-Pure. Must not know which options there are.
-"""
+"""Parsers for option values. Each converts text to a typed value or raises a ValueError that explains the problem."""
 
 from __future__ import annotations
 
@@ -31,7 +28,11 @@ _KEY_ID = re.compile(r"[A-Za-z0-9_.-]{1,64}")
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """`name` is what the reference shows as the type; `parse` raises ValueError that goes on "NAME: 'text' ..."."""
+    """The type of an option's value.
+
+    `name` is shown in the option reference. `parse` raises a ValueError whose message completes the sentence "NAME:
+    'text' ...".
+    """
 
     name: str
     parse: Parse
@@ -79,7 +80,7 @@ def seconds(minimum: float, maximum: float) -> Kind:
 
 
 def size(minimum: int, maximum: int) -> Kind:
-    """Bytes, plain or with a unit (64KiB, 1MiB, 5GB)."""
+    """Return the kind for a size in bytes, with an optional unit (64KiB, 1MiB, 5GB)."""
 
     def parse(text: str) -> int:
         return _within(parse_size(text), minimum, maximum, str)
@@ -97,7 +98,7 @@ def choice(*values: str) -> Kind:
 
 
 def list_of(kind: Kind) -> Kind:
-    """Comma separated; empty entries are dropped."""
+    """Return the kind for a comma-separated list of `kind`. Empty entries are ignored."""
 
     def parse(text: str) -> tuple[Any, ...]:
         return tuple(kind.parse(entry.strip()) for entry in text.split(",") if entry.strip())
@@ -151,7 +152,7 @@ def _address(text: str) -> Address:
 
 
 def _public_address(text: str) -> str:
-    """`http://host:port`, `https://host` or `host:port`; returned as a URL without a trailing slash."""
+    """Parse `http://host:port`, `https://host` or `host:port` into a URL without a trailing slash."""
     url = text.strip().rstrip("/")
     if "://" not in url:
         url = f"http://{url}"

@@ -1,7 +1,4 @@
-"""What a row of the options' table is made of, and the error that names what is wrong with values.
-
-Must not know any option.
-"""
+"""The types that describe an option and report invalid values."""
 
 from __future__ import annotations
 
@@ -14,7 +11,7 @@ from anvil_site.configuration.option_kinds import Kind
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Option:
-    """One row of the table. `default` is text, as an operator would write it; "" means: not set."""
+    """The definition of one option. `default` is text as an operator would write it, or "" if there is none."""
 
     name: str
     variable: str
@@ -25,7 +22,7 @@ class Option:
     unit: str = ""
     secret: bool = False
     reloadable: bool = False
-    """Taken over on SIGHUP without a restart."""
+    """Whether SIGHUP applies a new value without a restart."""
 
     @property
     def flag(self) -> str:
@@ -37,7 +34,7 @@ class Option:
 
 
 class BadOptions(Exception):
-    """Wrong or missing values. `problems` has one line for each; `str()` is the whole message."""
+    """One or more options are invalid or missing. `problems` has a line for each, and the message lists them all."""
 
     def __init__(self, problems: Sequence[str]) -> None:
         self.problems = tuple(problems)

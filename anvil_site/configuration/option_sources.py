@@ -1,7 +1,6 @@
-"""Finds the values of the options and reads them.
+"""Loads option values from flags, the environment, ENV_FILE and the defaults, in that order of precedence.
 
-Values come from flags, then the environment (by name or an older alias; `NAME_FILE` names a file that holds the
-value), then ENV_FILE, then the default. Reads those files and nothing else.
+A variable may use the option's name or an older alias. `NAME_FILE` names a file that contains the value.
 """
 
 from __future__ import annotations
@@ -25,14 +24,20 @@ _NAMES = frozenset(f"{variable}{end}" for option in OPTIONS for variable in opti
 
 
 def load_options(environ: Mapping[str, str], argv: Sequence[str] = ()) -> Options:
-    """Raises `BadOptions` naming every wrong or missing value at once. An unknown flag ends the process (argparse)."""
+    """Load the options from the environment and the command line.
+
+    Raise `BadOptions` listing all invalid or missing values. An unknown flag makes argparse exit the process.
+    """
     parser = argparse.ArgumentParser(prog="anvil_serve", allow_abbrev=False)
     add_flags(parser)
     return options_from(environ, vars(parser.parse_args(argv)))
 
 
 def add_flags(parser: argparse.ArgumentParser) -> None:
-    """One flag for each option and alias, and `--NAME-file` for secrets; parsed into their `name` as text."""
+    """Add a flag for each option and alias, and `--NAME-file` for each secret.
+
+    Values are stored as text under the option's `name`.
+    """
     group = parser.add_argument_group("node options (each is also an environment variable)")
     for option in OPTIONS:
         default = f" Default: {option.default}." if option.default else ""
@@ -49,7 +54,10 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
 
 
 def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Options:
-    """`flags`: texts by option name (None where not given), as `add_flags` leaves them; other keys are ignored."""
+    """Build the options from the environment and parsed flags, or raise `BadOptions`.
+
+    `flags` maps option names to text or None, as set up by `add_flags`. Other keys are ignored.
+    """
     problems: list[str] = []
     sources = [environment_with_flags(environ, flags)]
     sources.append(_env_file(sources[0], problems))
@@ -74,14 +82,17 @@ def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Option
 
 
 def option_text(variable: str, environ: Mapping[str, str]) -> str:
-    """One option as it is written somewhere, unchecked: for Django's settings, which must load whatever is wrong."""
+    """Return an option's unvalidated text.
+
+    Django's settings use this, because they must load even if options are invalid.
+    """
     ignored: list[str] = []
     option = next(option for option in OPTIONS if option.variable == variable)
     return _lookup(option, [environ, _env_file(environ, ignored)], ignored)[0]
 
 
 def environment_with_flags(environ: Mapping[str, str], flags: Mapping[str, Any]) -> dict[str, str]:
-    """`environ` with every given flag in place of whatever spelled that option: what a child process is given."""
+    """Return a copy of `environ`, for a child process, in which each flag replaces all variables of its option."""
     result = dict(environ)
     for option in OPTIONS:
         for suffix, key in (("", option.name), ("_FILE", f"{option.name}_file")):
@@ -95,7 +106,7 @@ def environment_with_flags(environ: Mapping[str, str], flags: Mapping[str, Any])
 
 
 def text_of(value: Any) -> str:
-    """A parsed value as an operator would write it."""
+    """Format a parsed value as an operator would write it."""
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, bytes):
@@ -125,9 +136,9 @@ def _env_file(environ: Mapping[str, str], problems: list[str]) -> dict[str, str]
 
 
 def _lookup(option: Option, sources: Sequence[Mapping[str, str]], problems: list[str]) -> tuple[str, str]:
-    """The text and the name it was found under, in the first source that has the option at all.
+    """Return an option's text and variable name from the first source that sets it, or its default.
 
-    Two spellings with different values are a problem, not a guess.
+    Aliases with conflicting values are reported in `problems`.
     """
     for environ in sources:
         found: dict[str, str] = {}
@@ -156,7 +167,7 @@ def _why(error: OSError | UnicodeDecodeError) -> str:
 
 
 def _default_admin_listen(api: Address) -> Address:
-    """Next to the API's usual port, and out of its way where the API itself was given that one."""
+    """Return the console's default address, using the next port if the API occupies the usual one."""
     return Address("127.0.0.1", _ADMIN_PORT if api.port != _ADMIN_PORT else _ADMIN_PORT + 1)
 
 

@@ -1,7 +1,7 @@
-"""Every option of a node, once: the fields of `Options`. The first ones are those of `DataOptions`.
+"""Defines every option of a node as a field of `Options`, which extends `DataOptions`.
 
-The reference page, `--flags` of anvil_serve, `anvil config` and the message about wrong values are all generated
-from these fields. Must not know where values come from (`option_sources`) and what they are used for.
+The reference page, the flags of `anvil_serve`, `anvil config` and the validation messages are all generated from these
+fields. `option_sources` loads the values.
 """
 
 # ruff: noqa: RUF009 - `_option` is dataclasses.field with a row of the table in it
@@ -23,7 +23,7 @@ from gossip.addresses import ClusterAddress
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
 class Options(DataOptions):
-    """The parsed values. Unset optional ones are None, "" or ()."""
+    """The parsed options of a node. An unset option is None, "" or ()."""
 
     api_listen: Address = _option(
         "API_LISTEN_ADDR",
@@ -558,7 +558,7 @@ class Options(DataOptions):
 
     @property
     def secret_keys(self) -> tuple[str, dict[str, bytes]]:
-        """The id of the server key that seals from now on, and every known key by its id."""
+        """The id of the current server key, and all known keys by id."""
         if self.secret_encryption_key is None:
             raise BadOptions([f"ANVIL_SECRET_ENCRYPTION_KEY is missing: {ADVICE_FOR_SECRETS}"])
         current = self.secret_encryption_key_id
