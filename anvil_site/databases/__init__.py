@@ -1,1 +1,1 @@
-"""Databases: how they are named, reached and migrated, and the embedded PostgreSQL."""
+"""Configures, connects to and migrates the databases, and runs the embedded PostgreSQL server."""

@@ -1,4 +1,4 @@
-"""A file that reserves the space which the embedded database needs to start on a drive that others have filled."""
+"""Manages a ballast file, which reserves the space that the embedded database needs to start on a full drive."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 from anvil_site.drive_calls import free_bytes
 
 BALLAST_BYTES = 40 << 20
-"""Two WAL segments, and the node's own small files."""
+"""The size of the ballast, which covers two WAL segments and the node's own small files."""
 _FILE = "ballast"
 
 

@@ -1,7 +1,7 @@
-"""How commands reach the databases: by the given URLs, else the embedded database of STORAGE_PATH.
+"""Connects commands to the configured database URLs, or to the embedded database in STORAGE_PATH.
 
-A running node's database is used as it is; where none runs, this process starts it and stops it at its end.
-Called by `cli.py` before a command that needs a database; a node's own processes do not come through here.
+A running node's embedded database is reused. Otherwise, the command starts it and stops it on exit. `cli.py` opens the
+databases this way before running a command; a node's own processes do not.
 """
 
 from __future__ import annotations
@@ -32,18 +32,19 @@ if TYPE_CHECKING:
     from gossip.view import View
 
 LOOK_SECONDS = 1.0
-"""How long the steward may take to say who lives; it knows."""
+"""The timeout for fetching the cluster membership from the steward, which has it in memory."""
 
 
 class NothingThere(Exception):
-    """No node has served the storage path. `str()` is for who typed the command."""
+    """No node has ever run on the storage path. The message is intended for the operator."""
 
 
 def open_databases(options: Options, *, may_make: bool = False) -> Options:
-    """Puts URLs and secrets where Django's settings look for them (the environment); the options as they are then.
+    """Export the database URLs and secrets to the environment for Django's settings, and return the updated options.
 
-    `may_make`: where there is no embedded database yet, one is made. Else raises `NothingThere`, `BadOptions`,
-    `StorageError` and `EmbeddedPostgresError`. Call before `django.setup()`, from the main thread.
+    If there is no embedded database, create one if `may_make` is set, and otherwise raise `NothingThere`. May also
+    raise `BadOptions`, `StorageError` or `EmbeddedPostgresError`. Call this from the main thread, before
+    `django.setup()`.
     """
     if not options.embedded_database:
         os.environ.update(_urls_by_variable(options))
@@ -72,7 +73,7 @@ def _run_database(options: Options, *, may_make: bool) -> tuple[Layout, Path]:
 
 
 def use_embedded(layout: Layout, global_url: str, regional_url: str) -> Options:
-    """Names the embedded databases and the generated secrets in this process's environment."""
+    """Export the embedded databases' URLs and the generated secrets to the environment, and reload the options."""
     from anvil_site.node.start.secret_files import ensure_secrets  # noqa: PLC0415 - needed in this mode only
 
     given = load_options(os.environ)
@@ -96,7 +97,7 @@ def urls_by_alias(options: Options) -> dict[str, str]:
 
 
 def point_django_at(urls: Mapping[str, str]) -> None:
-    """For a process whose Django was set up before the databases were known."""
+    """Reconfigure Django's connections in a process that set up Django before the database URLs were known."""
     from django.db import connections  # noqa: PLC0415
 
     connections.close_all()
@@ -105,7 +106,7 @@ def point_django_at(urls: Mapping[str, str]) -> None:
 
 
 def install_deployment(options: Options) -> None:
-    """Hands the control app what it cannot know: the server keys and its region's side. After `django.setup()`."""
+    """Provide the control app with the server keys and regional services. Call this after `django.setup()`."""
     from control import deployment  # noqa: PLC0415
     from dataplane.metadata.database import slow_queries  # noqa: PLC0415
 

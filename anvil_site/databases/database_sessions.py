@@ -1,4 +1,4 @@
-"""Gives each of Django's own sessions the settings that the code relies on, whatever the defaults are."""
+"""Applies the settings that Anvil requires to each Django database session, overriding the server's defaults."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from dataplane.metadata.database.slow_queries import Threshold, say_slow
 _SETTINGS = {**NEEDED, **PATIENT}
 
 _done: WeakSet[Any] = WeakSet()
-"""A pool lends the same connection again and again, and Django calls each time a new one."""
+"""The sessions that are already configured. Django signals a new connection on every checkout from the pool."""
 
 
 def register() -> None:

@@ -1,4 +1,4 @@
-"""Both databases of a node in one text that changes with every commit: see `dataplane.tasks.changes`."""
+"""Provides a token that changes with every commit in either database. See `dataplane.tasks.changes`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,11 @@ from dataplane.tasks.changes import SNAPSHOT
 
 class DatabaseSnapshot:
     def __init__(self, regional: MetadataPool, embedded_log: WrittenLog | None) -> None:
-        """`embedded_log`: of the node's own server, which has both databases. It is asked only after it has written."""
+        """Set up change detection for both databases.
+
+        `embedded_log` monitors the WAL of the embedded server, which hosts both. If it is given, the server is queried
+        only after it has written to its WAL.
+        """
         self._regional = regional
         self._log = embedded_log
         self._known = ""

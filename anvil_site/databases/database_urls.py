@@ -1,4 +1,4 @@
-"""PostgreSQL URLs into Django's dictionaries. Pure; knows the URL forms of libpq and nothing of options."""
+"""Converts libpq connection URLs to Django database settings."""
 
 from __future__ import annotations
 
@@ -7,10 +7,13 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import parse_qsl, unquote
 
 POOL_VARIABLE = "DJANGO_DATABASE_POOL_SIZE"
-"""Set by the processes that serve the console, whose threads come and go; commands need no pool."""
+"""The variable that enables Django's connection pool.
+
+Console processes set it because their threads are short-lived; commands need no pool.
+"""
 
 READS_ONLY_VARIABLE = "DJANGO_READS_ONLY"
-"""Set by commands that only read rows: they load no other applications than those with our tables, and start sooner."""
+"""The variable that read-only commands set to start faster, by loading only the apps with Anvil's tables."""
 
 SCHEMES = ("postgresql", "postgres")
 _URL: Final = re.compile(r"(?:([a-z][a-z0-9+.-]*)://)?([^/?]*)/?([^?]*)\??(.*)", re.IGNORECASE | re.DOTALL)
@@ -24,15 +27,16 @@ class _Parts(NamedTuple):
 
 
 class DatabaseUrlError(ValueError):
-    """Not a PostgreSQL URL. `str()` never repeats the URL: it may hold a password."""
+    """A PostgreSQL URL is invalid. The message omits the URL because it may contain a password."""
 
 
 def django_database(url: str, *, pool_size: int = 0) -> dict[str, Any]:
-    """`postgresql://user:password@host:port/name?option=value`, also with `?host=/socket/directory` and with
-    several servers, `host1:port1,host2:port2`.
+    """Return Django's database settings for `postgresql://user:password@host:port/name?option=value`.
 
-    With `pool_size` connections come from a psycopg pool: under ASGI every request may run in another
-    thread, and persistent connections per thread would exhaust the server.
+    Unix sockets (`?host=/socket/directory`) and multiple servers (`host1:port1,host2:port2`) are supported.
+
+    A positive `pool_size` enables a psycopg pool. Under ASGI each request may run in a different thread, so persistent
+    per-thread connections would exhaust the server.
     """
     parts = _split(to_writable(url))
     if parts.scheme not in SCHEMES:
@@ -61,7 +65,7 @@ def django_database(url: str, *, pool_size: int = 0) -> dict[str, Any]:
 
 
 def to_writable(url: str) -> str:
-    """Of several servers (`host1:5432,host2`) the one that takes writes, where the URL does not say which it wants."""
+    """Make a multi-host URL select the writable server, unless it already sets `target_session_attrs`."""
     parts = _split(url)
     given = dict(parse_qsl(parts.query, keep_blank_values=True))
     several = "," in parts.netloc.rpartition("@")[2] or "," in given.get("host", "")
@@ -71,7 +75,7 @@ def to_writable(url: str) -> str:
 
 
 def _split(url: str) -> _Parts:
-    """The standard library's reader of URLs refuses several servers of which one has an IPv6 address."""
+    """Split a URL into its parts. `urlsplit` cannot be used, as it rejects a host list with an IPv6 address."""
     found = _URL.fullmatch(url.strip())
     assert found is not None, "every text matches"
     scheme, netloc, name, query = found.groups(default="")
@@ -79,7 +83,7 @@ def _split(url: str) -> _Parts:
 
 
 def _hosts_and_ports(servers: str) -> tuple[str, str]:
-    """As libpq takes them: two lists, or one port for all."""
+    """Split a server list into the comma-separated host and port lists that libpq expects."""
     hosts, ports = [], []
     for server in servers.split(","):
         host, colon, port = server.rpartition(":") if not server.endswith("]") else (server, "", "")
@@ -93,7 +97,7 @@ def _hosts_and_ports(servers: str) -> tuple[str, str]:
 
 
 def _for_serving(options: dict[str, Any], pool_size: int) -> dict[str, Any]:
-    """Threads that answer requests must not wait for a server that is gone."""
+    """Add pool and timeout options, so that request threads do not block on an unavailable server."""
     # Only now: children name this module before anything large may be imported.
     from dataplane.metadata.database.patient_connection import (  # noqa: PLC0415
         RECONNECT_SECONDS,

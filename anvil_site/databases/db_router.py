@@ -1,4 +1,4 @@
-"""Which database a model lives in, by its app's label. A label not listed here is refused, never guessed."""
+"""Routes each model to a database by its app label. An unlisted label is an error."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ ALIAS_BY_APP_LABEL = {
 
 
 def alias_of(app_label: str) -> str:
-    """Raises ImproperlyConfigured for an app whose tables nobody has assigned to a database."""
+    """Return the database alias of an app. Raise ImproperlyConfigured if none is assigned."""
     try:
         return ALIAS_BY_APP_LABEL[app_label]
     except KeyError:
@@ -36,7 +36,7 @@ def alias_of(app_label: str) -> str:
 
 
 class DatabaseRouter:
-    """Django's router protocol over `ALIAS_BY_APP_LABEL`."""
+    """A Django database router based on `ALIAS_BY_APP_LABEL`."""
 
     def db_for_read(self, model: type[Model], **hints: Any) -> str:
         return alias_of(model._meta.app_label)

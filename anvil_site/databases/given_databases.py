@@ -1,7 +1,4 @@
-"""Whether databases that were given to us will do: they answer, they are two, take writes, and keep them.
-
-Must not know what is stored in them.
-"""
+"""Checks that the external databases are reachable, distinct, writable and durable."""
 
 from __future__ import annotations
 
@@ -31,30 +28,30 @@ _QUERY = """
         (SELECT json_object_agg(name, current_setting(name)) FROM unnest(%s::text[]) AS s (name))
     """
 _BEHIND_A_POOLER = {name: NEEDED[name] for name in ("default_transaction_isolation", "standard_conforming_strings")}
-"""Nobody can set these in a session that is shared, nor for a statement alone."""
+"""Settings that must already be correct behind a pooler, as they cannot be set per statement or in a shared session."""
 
 
 class UnfitDatabase(Exception):
-    """`str()` names the option and says what to change; never the password."""
+    """A database is unsuitable. The message names the option and the remedy, and never includes the password."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Found:
     database: str
-    """The same for one that is reached by two addresses."""
+    """An identifier of the database that does not depend on the address used to reach it."""
     pooled: bool
     in_recovery: bool
     schema: str | None
     in_use: bool
-    """A node has served it before."""
+    """Whether a node has used the database before."""
     settings: Mapping[str, str]
 
 
 def require_fit(urls: Mapping[str, str]) -> None:
-    """Looks at each database (`urls` by alias) as every connection of ours will find it. Raises `UnfitDatabase`.
+    """Check each database in `urls`, which is keyed by alias, and raise `UnfitDatabase` if one is unsuitable.
 
-    What only the server's administrator can know to be safe (a file system that tears no pages, a server for tests)
-    is a warning.
+    Settings that the administrator may know to be safe, as on a test server or a file system without torn pages, only
+    cause a warning.
     """
     variables: dict[str, str] = {}
     for alias, url in urls.items():
@@ -82,7 +79,7 @@ def require_fit(urls: Mapping[str, str]) -> None:
 
 
 def _problem(found: _Found) -> str:
-    """What no session can set for itself; "" where all is well."""
+    """Describe a problem that session settings cannot fix, or return "" if there is none."""
     settings = found.settings
     if found.in_recovery:
         return (

@@ -1,4 +1,4 @@
-"""Calls that use Django's connections, made from an event loop."""
+"""Runs code that uses Django's database connections in a thread, so that an event loop can await it."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""Migrations wait for a lock only shortly, and try again.
+"""Runs migrations with a short lock timeout and retries them.
 
-While ALTER TABLE waits for a long reader, such as a backup, every request that needs the table waits behind it.
-Must not know: which migrations there are.
+While ALTER TABLE waits for a long-running reader such as a backup, it blocks every request that needs the table.
 """
 
 from __future__ import annotations
@@ -15,14 +14,14 @@ from django.db import OperationalError, connections
 from psycopg import errors as pg
 
 LOCK_TIMEOUT: Final = "2s"
-"""More than `deadlock_timeout`, after which autovacuum makes room."""
+"""The lock timeout for migrations. It exceeds `deadlock_timeout`, after which autovacuum yields its lock."""
 PAUSE_SECONDS: Final = 5.0
 
 logger = logging.getLogger(__name__)
 
 
 def giving_way(alias: str, migrate: Callable[[], object]) -> None:
-    """Calls `migrate` until no lock was in its way. A migration that is one transaction is undone when one was."""
+    """Call `migrate`, retrying after a lock timeout or deadlock. An atomic migration is rolled back before a retry."""
     connections[alias].ensure_connection()  # which adds a wrapper too: Django takes away the last one
     while True:
         try:
@@ -40,7 +39,7 @@ def giving_way(alias: str, migrate: Callable[[], object]) -> None:
 
 
 def _impatiently(execute: Callable[..., Any], query: str, values: Any, many: bool, context: dict[str, Any]) -> Any:
-    """For the transaction only: behind a pooler the session is somebody else's next."""
+    """Execute a query with a lock timeout. The timeout is transaction-local, because a pooler shares sessions."""
     if context["connection"].in_atomic_block:
         context["connection"].connection.execute(f"SET LOCAL lock_timeout = '{LOCK_TIMEOUT}'")
     return execute(query, values, many, context)

@@ -1,6 +1,6 @@
-"""Which migrations the code brings and whether a database has them: without loading one of them.
+"""Determines which migrations a database lacks, without importing any migration.
 
-Used at start (to skip Django's migration machinery when there is nothing to do) and by the readiness check.
+Startup uses this to skip Django's migration machinery when there is nothing to do. The readiness check uses it too.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from django.apps import apps
 from anvil_site.databases.db_router import alias_of
 
 Migration = tuple[str, str]
-"""App label and name, as in the table `django_migrations`."""
+"""A migration's app label and name, as stored in `django_migrations`."""
 
 APPLIED_QUERY = "SELECT app, name FROM django_migrations"
 
 
 def expected_migrations(alias: str) -> frozenset[Migration]:
-    """The migrations that the installed apps of database `alias` bring."""
+    """Return the migrations of the installed apps that use the database `alias`."""
     found: set[Migration] = set()
     for config in apps.get_app_configs():
         spec = importlib.util.find_spec(f"{config.name}.migrations") if _has_migrations(config.name) else None

@@ -1,12 +1,11 @@
-"""The embedded PostgreSQL: a wheel's binaries under our own supervision, for a node that is given no database.
+"""Runs the embedded PostgreSQL server from a wheel's binaries, for nodes without an external database.
 
-One object owns one directory: `data/` (the cluster), `run/` (the socket), `server.log`. The server listens on a
-unix socket only, runs as a child that dies with its parent (a clean fast shutdown, also after SIGKILL of the
-parent), and is guarded by a lock that the server itself inherits: while any process of an earlier one still
-lives, nobody can start another. Must not know Django, options or what the databases hold.
+Each server owns one directory, which contains `data/` (the cluster), `run/` (the socket) and `server.log`. It listens
+only on a Unix socket, and performs a clean fast shutdown when its parent dies, even by SIGKILL. The server inherits a
+lock on the directory, so no new server can start while any process of an earlier one is alive.
 
-As root the server runs under an unprivileged account; only `directory` is given to it, and no permission of any
-other path is changed.
+If Anvil runs as root, the server runs under an unprivileged account. That account is given the server's directory, and
+the permissions of other paths are not changed.
 """
 
 from __future__ import annotations
@@ -45,11 +44,11 @@ _SOCKET_NAME = f".s.PGSQL.{_PORT}"
 _SOCKET_PATH_LIMIT_BYTES = 103  # sun_path holds 107 and the server also makes `<socket>.lock`
 _POLL_SECONDS = 0.005
 _LOCK_SECONDS = 20.0
-"""An earlier server's shutdown checkpoint, or a command that runs the server for a moment."""
+"""The time to wait for the directory lock, which allows for a shutdown checkpoint or a brief command."""
 _LOG_LIMIT_BYTES = 4 << 20
 _LOG_TAIL_BYTES = 8192
 _UNFIT_SETTINGS = re.compile(r"shared memory|semaphores|out of memory|huge pages|for parameter|must be at least twice")
-"""Failures at the start that no other copy of the database would cure."""
+"""The pattern of startup errors that restoring another copy of the database would not fix."""
 
 SERVER_SETTINGS: Mapping[str, str] = {
     "listen_addresses": "",
@@ -78,7 +77,10 @@ SERVER_SETTINGS: Mapping[str, str] = {
     "log_timezone": "UTC",
     "timezone": "UTC",
 }
-"""What a node's server runs with; durability first. `-c` arguments, so an upgrade changes them in place."""
+"""The default server settings, which favor durability.
+
+They are passed as `-c` arguments, so an upgrade applies new values to existing databases.
+"""
 
 TUNABLE_SETTINGS = (
     "autovacuum_naptime",
@@ -96,24 +98,27 @@ TUNABLE_SETTINGS = (
     "wal_compression",
     "work_mem",
 )
-"""What an operator may set otherwise: what depends on the size of the machine and its load."""
+"""The settings that an operator may override, because they depend on the machine's size and load."""
 
 
 class EmbeddedPostgresError(Exception):
-    """The server cannot be installed, started or reached. `str()` says why and what to do."""
+    """The server cannot be installed, started or reached. The message gives the reason and the remedy."""
 
 
 class ServerFailed(EmbeddedPostgresError):
-    """The server does not start on its files, which may be damaged or on a full drive."""
+    """The server cannot start from its files, which may be damaged or on a full drive."""
 
 
 class EmbeddedPostgres:
-    """A PostgreSQL server owned by this process: `start()` from the main thread, `stop()`, `url(database)`."""
+    """A PostgreSQL server that runs as a child of this process. Call `start()` from the main thread."""
 
     def __init__(
         self, directory: Path, socket_dir: Path | None = None, *, settings: Mapping[str, str] | None = None
     ) -> None:
-        """`socket_dir` defaults to `directory/run`, or a short private one where that path is too long."""
+        """Configure a server in `directory`.
+
+        `socket_dir` defaults to `directory/run`, or to a private temporary directory if that path is too long.
+        """
         self._directory = Path(os.path.abspath(directory))  # noqa: PTH100 - resolve() would follow links
         self._data_dir = self._directory / "data"
         self._socket_dir = socket_dir or _default_socket_dir(self._directory)
@@ -138,7 +143,7 @@ class EmbeddedPostgres:
         return socket_url(self._socket_dir, database)
 
     def exit_code(self) -> int | None:
-        """None while the server runs."""
+        """Return the server's exit code, or None if it is running or has not been started."""
         return None if self._process is None else self._process.poll()
 
     def send(self, sign: signal.Signals) -> None:
@@ -147,10 +152,10 @@ class EmbeddedPostgres:
             process.send_signal(sign)
 
     def start(self, *, timeout_seconds: float = 120.0, before_launch: Callable[[], None] | None = None) -> None:
-        """Initialises the cluster if there is none, starts the server, waits until it answers.
+        """Initialize the cluster if necessary, start the server and wait until it is ready.
 
-        Crash recovery may take longer than the deadline, as long as the server says that it goes on. Raises
-        `EmbeddedPostgresError`. `before_launch` is called when the files exist and no other server uses them.
+        Crash recovery may exceed the timeout as long as the server logs progress. `before_launch` is called once the
+        files exist and no other server uses them. Raise `EmbeddedPostgresError` on failure.
         """
         deadline = time.monotonic() + timeout_seconds
         binaries = find_binaries()
@@ -178,7 +183,7 @@ class EmbeddedPostgres:
             raise
 
     def stop(self, *, timeout_seconds: float = 30.0) -> None:
-        """Fast shutdown with a checkpoint; after the deadline an immediate one. Idempotent."""
+        """Stop the server with a fast shutdown, or an immediate shutdown after the timeout. This is idempotent."""
         process, self._process = self._process, None
         if process is not None:
             for sign, patience_seconds in ((signal.SIGINT, timeout_seconds), (signal.SIGQUIT, 5.0)):
@@ -197,7 +202,7 @@ class EmbeddedPostgres:
             self._lock_fd = None
 
     def abandon(self) -> None:
-        """End the server without a checkpoint, and hardly wait for it: its drive has failed or hangs."""
+        """Stop a server whose drive has failed or hung, without a checkpoint and with only a brief wait."""
         if (process := self._process) is not None:
             process.send_signal(signal.SIGQUIT)
             with contextlib.suppress(subprocess.TimeoutExpired):
@@ -232,7 +237,7 @@ class EmbeddedPostgres:
             raise EmbeddedPostgresError(f"Cannot prepare {self._directory}: {error}") from error
 
     def _take_lock(self, deadline: float) -> None:
-        """Waits for an earlier server that is still shutting down; a running one is refused at the deadline."""
+        """Lock the directory, waiting until the deadline for an earlier server to shut down."""
         descriptor = os.open(self._directory, os.O_RDONLY | os.O_DIRECTORY)
         while True:
             try:
@@ -249,7 +254,7 @@ class EmbeddedPostgres:
                 return
 
     def _initialise(self, binaries: Path, account: Account | None, *, search: bool, deadline: float) -> None:
-        """initdb into a side directory, renamed when whole: a crash halfway leaves nothing that looks done."""
+        """Run initdb in a temporary directory and rename it, so that a crash leaves no half-initialized cluster."""
         unfinished = self._directory / "data.unfinished"
         shutil.rmtree(unfinished, ignore_errors=True)
         command = [
@@ -288,11 +293,10 @@ class EmbeddedPostgres:
             )
 
     def _clear_stale_files(self) -> None:
-        """Removes the pid files of a server that died.
+        """Remove the PID and socket files left by a crashed server.
 
-        The server would trust them if the old pid belongs to some other process now (in containers it
-        often does). Holding the lock proves that none started by us is alive; one started by hand is
-        found by its working directory.
+        PostgreSQL would trust them if the old PID has been reused, which is common in containers. Holding the lock
+        proves that no server started by Anvil is alive. A manually started server is detected by its working directory.
         """
         pid_file = self._data_dir / "postmaster.pid"
         pid = _read_pid(pid_file)
@@ -335,8 +339,11 @@ class EmbeddedPostgres:
         return descriptor
 
     def _wait_until_ready(self, patience_seconds: float) -> None:
-        """A server that recovers logs how far it is every 10 s. Stopped halfway, it would begin anew at the next start
-        and never be done."""
+        """Wait until the server is ready, extending the timeout whenever it writes to its log.
+
+        A recovering server logs its progress every 10 seconds. Stopping it would restart recovery from the beginning,
+        so it might never finish.
+        """
         assert self._process is not None
         pid_file, log = self._data_dir / "postmaster.pid", self._directory / "server.log"
         deadline, logged_bytes = 0.0, -1
@@ -404,12 +411,12 @@ def socket_url(socket_dir: Path, database: str) -> str:
 
 
 def is_made(directory: Path) -> bool:
-    """Whether there is a database in `directory`, running or not."""
+    """Return whether `directory` contains an initialized database, running or not."""
     return (directory / "data" / "PG_VERSION").exists()
 
 
 def running_socket_dir(directory: Path) -> Path | None:
-    """The socket directory of a server that answers in `directory` right now, else None."""
+    """Return the socket directory of the server in `directory`, or None if it is not accepting connections."""
     try:
         lines = (directory / "data" / "postmaster.pid").read_text().splitlines()
     except OSError:
@@ -426,7 +433,7 @@ def running_socket_dir(directory: Path) -> Path | None:
 
 
 def create_databases(url: str, names: tuple[str, ...] = (GLOBAL_DATABASE, REGIONAL_DATABASE)) -> None:
-    """Makes the databases that do not exist yet. `url` names any database of the cluster, e.g. `postgres`."""
+    """Create the databases that do not exist yet. `url` may name any database of the cluster, such as `postgres`."""
     import psycopg  # noqa: PLC0415 - the server itself needs no client library
     from psycopg import sql  # noqa: PLC0415
 
@@ -438,7 +445,7 @@ def create_databases(url: str, names: tuple[str, ...] = (GLOBAL_DATABASE, REGION
 
 
 def find_binaries() -> Path:
-    """The directory of `postgres` and `initdb`. The wheel's package is found, not imported: its import has effects."""
+    """Return the directory of `postgres` and `initdb`. The wheel is not imported, because that has side effects."""
     spec = importlib.util.find_spec(_WHEEL)
     for location in (spec.submodule_search_locations or []) if spec else []:
         candidate = Path(location) / f"pginstall{MAJOR_VERSION}" / "bin"
@@ -451,7 +458,7 @@ def find_binaries() -> Path:
 
 
 def _own(descriptor: int, path: Path, account: Account | None) -> None:
-    """Gives an opened directory of root's to `account`; refuses one that belongs to anybody else."""
+    """Make an open directory private and, if root owns it, transfer it to `account`. Reject any other owner."""
     status = os.fstat(descriptor)
     wanted_uid = os.geteuid() if account is None else account.uid
     if account is not None and status.st_uid == 0:
@@ -475,7 +482,7 @@ def _default_socket_dir(directory: Path) -> Path:
 
 
 def program_environment() -> dict[str, str]:
-    """Nothing of ours: PG* variables would change the server, and secrets have no place there."""
+    """Return a minimal environment for PostgreSQL's programs, without this process's PG* variables and secrets."""
     return {"PATH": "/usr/bin:/bin", "LC_ALL": "C", "TZ": "UTC"}
 
 

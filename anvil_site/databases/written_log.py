@@ -1,5 +1,6 @@
-"""Whether the embedded PostgreSQL has written to its log, which it does with every commit: seen in the times of files,
-which costs a hundredth of a statement. Must not know: what the databases hold.
+"""Detects commits in the embedded PostgreSQL server from the modification times of its WAL files.
+
+This costs about a hundredth as much as a query.
 """
 
 from __future__ import annotations
@@ -8,19 +9,22 @@ import time
 from pathlib import Path
 
 SETTLED_NS = 100_000_000
-"""Longer than a tick of the clock for file times: two writes within one look the same."""
+"""The minimum age of a modification time before it is trusted.
+
+It exceeds one tick of the file system's clock, within which two writes are indistinguishable.
+"""
 
 
 class WrittenLog:
     def __init__(self, postgres: Path) -> None:
-        """`postgres`: the directory of the embedded server."""
+        """Monitor the WAL of the embedded server in the directory `postgres`."""
         self._directory = postgres / "data" / "pg_wal"
         self._watched: list[Path] = []
         self._times: list[int] = []
-        """As they were last seen; none while they may belong to a write that was not seen whole."""
+        """The last observed modification times, or an empty list if they were too recent to trust."""
 
     def is_untouched(self) -> bool:
-        """Whether certainly nothing was written since the last call."""
+        """Return True only if it is certain that no WAL has been written since the last call."""
         try:
             if self._watched and self._times == [path.stat().st_mtime_ns for path in self._watched]:
                 return True
@@ -33,7 +37,7 @@ class WrittenLog:
         return False
 
     def _watch(self) -> list[Path]:
-        """The directory, the file that is written to and the one after it: what is written next touches one of them."""
+        """Return the WAL directory and the current and next segments. The next write modifies one of them."""
         written = {path.name: path.stat().st_mtime_ns for path in self._directory.iterdir() if path.is_file()}
         latest = max(written, key=written.__getitem__)
         following = sorted(name for name in written if name > latest)[:1]

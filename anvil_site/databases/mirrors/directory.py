@@ -26,24 +26,27 @@ from dataplane.shards.durable_directory import sync_directory
 MIRROR_DIRECTORY = "mirror"
 _CHUNK_BYTES = 1 << 20
 _SYNC_EVERY_BYTES = 16 << 20
-"""Commits wait for syncs on the same drive, which must not queue behind gigabytes of a backup."""
+"""The number of bytes of a base backup to write between syncs.
+
+Commits sync to the same drive, and must not queue behind gigabytes of backup data.
+"""
 _BASE_NAME = re.compile(r"base-([0-9A-F]{16})-([0-9a-f]{32})\.tar")
 _UNFINISHED = "base.unfinished"
 
 
 class MirrorDamaged(Exception):
-    """The files of a mirror cannot restore the database. `str()` says which and why."""
+    """The database cannot be restored from a mirror. The message identifies the damaged files."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class BaseBackup:
     start: int
-    """The WAL position from which it must be replayed."""
+    """The WAL position at which replay must start."""
     path: Path
     checksum: str
 
     def verify(self) -> None:
-        """Read the whole file. Raises `MirrorDamaged` or OSError."""
+        """Verify the file's checksum. Raise `MirrorDamaged` on a mismatch, or OSError if it cannot be read."""
         digest = xxhash.xxh3_128()
         with self.path.open("rb") as file:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # check the drive, not the page cache
@@ -68,11 +71,11 @@ class BaseBackup:
 
 @dataclass(frozen=True, slots=True)
 class MirrorDirectory:
-    """All methods may block on the drive and raise OSError."""
+    """The directory of one mirror in a store. All methods may block on the drive and raise OSError."""
 
     store: Path
     id: str
-    """Random, so that an older mirror on a drive that returns is never taken for this one."""
+    """A random id, which prevents an older mirror on a reattached drive from being mistaken for this one."""
 
     @classmethod
     def new(cls, store: Path) -> MirrorDirectory:
@@ -95,11 +98,11 @@ class MirrorDirectory:
 
     @property
     def checked_marker(self) -> Path:
-        """Its modification time is that of the last scrub."""
+        """The marker file whose modification time records the last scrub."""
         return self.path / "checked"
 
     def create(self) -> None:
-        """Create the directories, but never the store: a missing one is a drive that is not mounted."""
+        """Create the mirror's directories. The store is never created, as its absence indicates an unmounted drive."""
         for directory in (self.path.parent, self.path, self.wal):
             directory.mkdir(mode=0o700, exist_ok=True)
             sync_directory(directory.parent)
@@ -159,7 +162,7 @@ class MirrorDirectory:
                 (self.wal / name).unlink()
 
     def received_end(self) -> int:
-        """Return the end of the received WAL, judged by the last two segments only; 0 if it cannot be told."""
+        """Return the end of the received WAL, based on the last two segments, or 0 if it cannot be determined."""
         segments = wal.segments_in(self.wal)
         starts = (number * wal.SEGMENT_BYTES for number in sorted(segments, reverse=True)[:2])
         return next((end for start in starts if (end := wal.valid_end(segments, start))), 0)

@@ -37,7 +37,7 @@ _STREAM_IS_BROKEN = ("has already been removed", "is ahead of the WAL flush posi
 
 
 class MirrorLost(Exception):
-    """The mirror cannot continue and must be built again. `str()` says why."""
+    """The mirror cannot continue and must be rebuilt. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,16 +48,19 @@ class _Files:
 
 
 class Mirror:
-    """All methods must be called from one thread, which the receiver does not outlive."""
+    """A mirror of the running database on one store.
+
+    Use it from a single thread; the WAL receiver is killed when that thread exits.
+    """
 
     def __init__(self, files: MirrorDirectory, primary: Primary, *, is_current: bool) -> None:
         self.files = files
         self.is_current = is_current
-        """Whether the node's record lists the mirror as one that holds every acknowledged commit."""
+        """Whether the node's record lists the mirror as holding every acknowledged commit."""
         self.is_awaited = is_current
         """Whether commits wait for the mirror."""
         self.fault = ""
-        """The last reason for which the receiver or a base backup failed."""
+        """The reason for the most recent failure of the receiver or a base backup."""
         self._primary = primary
         self._found = _Files(None, 0, time.time())
         self._slot = SlotProgress(None, is_synchronous=False, is_lost=False)
@@ -70,7 +73,9 @@ class Mirror:
         self._job_retry = _Retry()
         self._barrier: int | None = None
         self._unchecked_from: int | None = None
-        """Where the WAL begins that a restarted receiver has written over or read from the server's drive."""
+        """The start of the WAL that must be verified because a restarted receiver rewrote it or fetched it from the
+        server's drive.
+        """
         self._pruned_for: BaseBackup | None = None
 
     @property
@@ -116,7 +121,10 @@ class Mirror:
         return MirrorStatus(str(self.files.store), state, self._found.base_bytes + segments * wal.SEGMENT_BYTES)
 
     def follow(self, progress: Progress, elapsed_seconds: float) -> None:
-        """Take note of the server's progress and keep the receiver running. Raises `MirrorLost` or `PrimaryDamaged`."""
+        """Record the server's progress and restart the receiver if necessary.
+
+        May raise `MirrorLost` or `PrimaryDamaged`.
+        """
         self._collect_job(progress)
         self._look_at_files()
         if (slot := progress.slots.get(self.files.id)) is None:
@@ -152,13 +160,13 @@ class Mirror:
             self._start_job(lambda: _scrub(self.files, base, received))
 
     def begin_awaiting(self, *, is_first: bool) -> None:
-        """Note that commits were told to wait for the mirror."""
+        """Record that the server has been configured to make commits wait for this mirror."""
         self.is_awaited = True
         # The checkpointer tells sessions that there is anything to wait for. It has done so after its next checkpoint.
         self._start_job(self._primary.checkpoint if is_first else lambda: None)
 
     def kill_receiver(self) -> None:
-        """Stop the acknowledgement of commits. This may be called from any thread."""
+        """Kill the WAL receiver, so that it acknowledges no more commits. This may be called from any thread."""
         if (receiver := self._receiver) is not None:
             receiver.kill()
 
@@ -172,7 +180,7 @@ class Mirror:
         self._pruned_for = base
 
     def _has_passed_barrier(self) -> bool:
-        """Whether the mirror has synced all WAL that the server had written when the last job was over."""
+        """Return whether the mirror has synced all WAL that the server had written when the last job finished."""
         return self._job is None and self._barrier is not None and (self._slot.flushed or 0) >= self._barrier
 
     def _start_job(self, function: Callable[[], object]) -> None:
@@ -244,7 +252,7 @@ class Mirror:
 
 
 class _Retry:
-    """Spaces attempts that keep failing."""
+    """An exponential backoff for an operation that fails repeatedly."""
 
     def __init__(self) -> None:
         self.failures = 0

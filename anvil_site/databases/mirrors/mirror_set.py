@@ -35,7 +35,7 @@ logger = logging.getLogger(__name__)
 _BUSY_TICK_SECONDS = 0.1
 _TICK_SECONDS = 1.0
 _IDLE_SECONDS = 4.0
-"""How often the server is asked while it writes nothing."""
+"""The interval at which the server is polled while it writes no WAL."""
 _SIZE_SECONDS = 30.0
 _SLACK_BYTES = 64 << 20
 _MAX_COOLDOWN_SECONDS = 600.0
@@ -43,7 +43,7 @@ _MAX_COOLDOWN_SECONDS = 600.0
 
 @dataclass(frozen=True, slots=True)
 class StoreRoom:
-    """A store that responds and accepts writes."""
+    """The device, free space and mirrors of a store that responds and accepts writes."""
 
     device: int
     free_bytes: int
@@ -52,7 +52,7 @@ class StoreRoom:
 
 
 class Stores(Protocol):
-    """The node's stores and its record on them."""
+    """The interface to the node's stores and the node record that is saved on them."""
 
     def usable(self) -> Mapping[Path, StoreRoom]: ...
 
@@ -64,19 +64,25 @@ class Stores(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Upkeep:
-    """What a node does beyond feeding the current mirrors. A command that runs the database does none of it."""
+    """The settings for building, replacing and checking mirrors.
+
+    A command that runs the database has none, and only streams WAL to the current mirrors.
+    """
 
     placement: Placement
     retained_wal_bytes: int
     scrub_interval_seconds: float
     on_failure: Callable[[str], None]
-    """Called with a sentence when the database cannot go on in its store."""
+    """A callback that receives a message when the database can no longer run on its store."""
     on_damage: Callable[[str], None] | None
-    """Called when the database is damaged and a mirror could replace it. None where that has been tried."""
+    """A callback for when the database is damaged and a mirror could replace it, or None if that was already tried."""
 
 
 class MirrorSet:
-    """`start()` it after the server, with the mirrors that the server's configuration names; `stop()` it last."""
+    """Supervises the mirrors of the embedded database in a background thread.
+
+    Pass the mirrors that the server's configuration names. Call `start()` after starting the server, and `stop()` last.
+    """
 
     def __init__(
         self,
@@ -98,7 +104,7 @@ class MirrorSet:
         self._is_configured = False
         self._is_tidy = False
         self._is_recorded = True
-        """False while the stores may have another list of mirrors than `current()`."""
+        """Whether the list of mirrors recorded on the stores is known to match `current()`."""
         self._faults: dict[Path, _Fault] = {}
         self._deletions: dict[MirrorDirectory, Future[None]] = {}
         self._needed_bytes = 0
@@ -152,13 +158,17 @@ class MirrorSet:
         self._primary.close()
 
     def _note_full_drive(self, error: OSError) -> None:
-        """Report a primary store that is too full to stop the waiting for a mirror, even without its ballast."""
+        """Report a failure if the primary store is too full to release a stalled mirror, even without its ballast."""
         is_blocked = any(mirror.is_awaited and mirror.is_stalled for mirror in self._mirrors)
         if error.errno in (errno.ENOSPC, errno.EDQUOT) and is_blocked and (upkeep := self._upkeep) is not None:
             upkeep.on_failure(f"The primary store {self._layout.root} is full.")
 
     def _tick(self, elapsed_seconds: float) -> None:
-        """`elapsed_seconds` is the pause before this call: time in which the whole process stood still is no stall."""
+        """Run one round of supervision.
+
+        `elapsed_seconds` is the intended pause before this call, so that time during which the whole process was
+        suspended does not count as a stall.
+        """
         upkeep = self._upkeep
         if self._is_idle():
             return
@@ -223,7 +233,7 @@ class MirrorSet:
         self._is_recorded = True
 
     def _release(self, mirrors: Sequence[Mirror]) -> None:
-        """Stop waiting for these mirrors, after the record says that they are not current."""
+        """Record that these mirrors are no longer current, then stop commits from waiting for them."""
         if not any(mirror.is_awaited for mirror in mirrors):
             return
         others = [mirror for mirror in self._mirrors if mirror not in mirrors]
@@ -280,7 +290,7 @@ class MirrorSet:
                 self._discard(mirror, mirror.reason if mirror.needs_replacement else "")
 
     def _database_bytes(self) -> int:
-        """Return the size of the database. Measuring it looks at every file, so the result is used for a while."""
+        """Return the size of the database. The result is cached, because measuring it examines every file."""
         size_bytes, measured_at = self._size
         if time.monotonic() - measured_at >= _SIZE_SECONDS:
             size_bytes = self._primary.size_bytes()
@@ -364,7 +374,7 @@ class MirrorSet:
 
 @dataclass(frozen=True, slots=True)
 class _Fault:
-    """Why the last mirror on a store failed, and until when no new one is built there."""
+    """The reason why the last mirror on a store failed, and the cooldown before another is built there."""
 
     reason: str
     cooldown_seconds: float

@@ -35,10 +35,10 @@ class Placement:
     def choose(
         self, count: int, devices: Mapping[Path, int], occupied: Sequence[Path], used: Collection[int]
     ) -> list[Path]:
-        """Return up to `count` of the candidates in `devices`, best first.
+        """Return up to `count` of the candidate stores in `devices`, best first.
 
-        The operator's choice counts most. Next come drives that hold no other copy (`used` names devices that do),
-        then the stores in `occupied`, in that order, so that mirrors do not move without a reason.
+        The operator's preferred stores rank highest. Next come drives that hold no other copy (`used` lists the devices
+        that do). The order of `occupied` breaks ties, so that mirrors do not move needlessly.
         """
         remaining, used = dict(devices), set(used)
         chosen: list[Path] = []

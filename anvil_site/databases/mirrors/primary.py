@@ -1,4 +1,4 @@
-"""The running embedded server as its mirrors see it: positions, replication slots, backups and checks."""
+"""The operations that mirrors need on the embedded server: WAL positions, replication slots, backups and checks."""
 
 from __future__ import annotations
 
@@ -40,25 +40,25 @@ _MISSING_FILES = """
 
 
 class PrimaryDamaged(Exception):
-    """Files of the running database are corrupt or missing. `str()` says which."""
+    """Files of the running database are corrupt or missing. The message identifies them."""
 
 
 @dataclass(frozen=True, slots=True)
 class SlotProgress:
     flushed: int | None
-    """How far the receiver has synced the WAL; None while it is not connected."""
+    """The WAL position that the receiver has synced, or None while it is disconnected."""
     is_synchronous: bool
     is_lost: bool
-    """The server has removed WAL that the receiver still needs."""
+    """Whether the server has removed WAL that the receiver still needs."""
 
 
 @dataclass(frozen=True, slots=True)
 class Progress:
     flushed: int
-    """How far the server has synced its own WAL."""
+    """The WAL position that the server has synced."""
     checksum_failures: int
     slots: dict[str, SlotProgress]
-    """By mirror id."""
+    """The progress of each replication slot, by mirror id."""
 
 
 def reports_damage(message: str) -> bool:
@@ -89,9 +89,10 @@ def write_configuration(directory: Path, mirror_ids: Collection[str]) -> None:
 
 
 class Primary:
-    """Methods raise psycopg.Error while the server is unavailable.
+    """A client for managing replication on the embedded server.
 
-    `back_up` and `check` may be called from any thread, the others from one thread only.
+    Methods raise psycopg.Error while the server is unavailable. `back_up` and `check` may be called from any thread;
+    the other methods must be called from a single thread.
     """
 
     def __init__(self, server: EmbeddedPostgres) -> None:
@@ -177,7 +178,10 @@ class Primary:
                 self._programs.discard(program)
 
     def _confirm(self, program: Program) -> None:
-        """`pg_basebackup` verifies page checksums, but it silently leaves out the files of tables that are gone."""
+        """Wait for `pg_basebackup` to finish, and raise `PrimaryDamaged` if files are corrupt or missing.
+
+        The program verifies page checksums but silently skips missing table files, so those are checked separately.
+        """
         try:
             program.finish()
             for database in (GLOBAL_DATABASE, REGIONAL_DATABASE):

@@ -1,4 +1,4 @@
-"""Finds damage in the running database: on a schedule, and whenever a read has met a wrong checksum."""
+"""Checks the running database for corruption, on a schedule and after any checksum failure."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _RETRY_SECONDS = 30.0
 class PrimaryCheck:
     def __init__(self, primary: Primary) -> None:
         self.damage = ""
-        """What is known to be damaged."""
+        """A description of the known damage, or "" if there is none."""
         self._primary = primary
         self._marker = primary.directory / "checked"
         self._checked_at: float | None = None
@@ -29,7 +29,7 @@ class PrimaryCheck:
         self._retry_at = 0.0
 
     def run(self, checksum_failures: int, interval_seconds: float) -> None:
-        """Start a check if one is due, or take its result. Raises OSError."""
+        """Start a check if one is due, or collect the result of a finished one. May raise OSError."""
         if self._job is not None and self._job.done():
             job, self._job = self._job, None
             try:
@@ -55,6 +55,6 @@ class PrimaryCheck:
                 )
 
     def note_error(self, error: psycopg.Error) -> None:
-        """Take note of a failed statement: damaged catalogs keep the server from answering at all."""
+        """Record damage that a failed statement reveals. With corrupt catalogs, the server cannot run any query."""
         if reports_damage(str(error)):
             self.damage = " ".join(str(error).split())

@@ -15,7 +15,7 @@ _MAX_MESSAGE_BYTES = 4096
 
 
 class ProgramFailed(Exception):
-    """A program exited with an error. `str()` has its last messages."""
+    """A program exited with an error. The message contains the end of its error output."""
 
 
 class Program:

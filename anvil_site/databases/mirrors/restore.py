@@ -17,7 +17,7 @@ from anvil_site.databases.postgres import EmbeddedPostgres
 from dataplane.failpoints import hit
 
 _SLACK_BYTES = 64 << 20
-"""Room for the first checkpoint and the next WAL segments."""
+"""The space reserved for the first checkpoint and the next WAL segments."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,9 +27,9 @@ class RestorePoint:
     mirror: MirrorDirectory
     base: BaseBackup
     end: int
-    """The WAL position behind the last intact record."""
+    """The WAL position after the last intact record."""
     is_complete: bool
-    """False if damage cuts the WAL short, so that commits behind `end` would be lost."""
+    """Whether the WAL ends cleanly. If damage truncates it, the commits after `end` would be lost."""
     size_bytes: int
     """The free space that restoring it needs."""
 
@@ -47,9 +47,9 @@ def restore_points(mirror: MirrorDirectory) -> list[RestorePoint]:
 
 
 def restore(point: RestorePoint, directory: Path, settings: Mapping[str, str]) -> None:
-    """Create `directory` as the cleanly stopped server that `point` describes. The mirror is only read.
+    """Restore `point` into `directory` as a cleanly stopped server, without modifying the mirror.
 
-    Raises `MirrorDamaged`, `EmbeddedPostgresError`, psycopg.Error or OSError, and leaves nothing behind then.
+    On failure, remove the directory and raise `MirrorDamaged`, `EmbeddedPostgresError`, psycopg.Error or OSError.
     """
     shutil.rmtree(directory, ignore_errors=True)
     try:
@@ -63,7 +63,7 @@ def restore(point: RestorePoint, directory: Path, settings: Mapping[str, str]) -
 
 
 def _unpack(point: RestorePoint, data: Path) -> None:
-    """The files are not synced here: PostgreSQL syncs the whole directory before it replays."""
+    """Extract the base backup and copy the WAL. No sync is needed, as PostgreSQL syncs the directory before replay."""
     data.mkdir(mode=0o700)
     point.base.extract(data)
     for number, segment in wal.segments_in(point.mirror.wal).items():

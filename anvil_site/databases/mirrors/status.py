@@ -9,8 +9,11 @@ from typing import Literal
 from anvil_site.layout import Layout
 
 MirrorState = Literal["current", "building", "behind"]
-"""`current`: it holds every acknowledged write. `building`: its first base backup is not complete. `behind`: it
-stopped receiving, and commits do not wait for it."""
+"""The state of a mirror.
+
+A `current` mirror holds every acknowledged write. A `building` mirror has not completed its first base backup. A mirror
+that is `behind` has stopped receiving WAL, and commits do not wait for it.
+"""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -26,12 +29,12 @@ class DatabaseStatus:
     path: str
     """The storage path that holds the database."""
     wanted_mirrors: int
-    """Zero on a single store and when mirrors are switched off."""
+    """The target number of mirrors, which is zero if there is only one store or mirroring is disabled."""
     mirrors: tuple[MirrorStatus, ...] = ()
     problems: tuple[str, ...] = ()
-    """Complete sentences for the operator, each with the path and what to do. Empty when all is well."""
+    """A message to the operator for each problem, with the affected path and the remedy."""
     notices: tuple[str, ...] = ()
-    """Sentences about things that need a decision but reduce no redundancy, such as a database that was set aside."""
+    """Messages about conditions that need a decision but do not reduce redundancy, such as a set-aside database."""
 
     @property
     def current_mirrors(self) -> int:

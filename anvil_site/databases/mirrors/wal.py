@@ -1,7 +1,7 @@
-"""Positions in PostgreSQL's write-ahead log (WAL), and how far a directory of WAL segments is intact.
+"""Parses positions in PostgreSQL's write-ahead log (WAL) and finds the intact extent of a set of segments.
 
-`pg_waldump` validates the records. PostgreSQL takes the first invalid record for the end of the log, so damage would
-silently cut off all later commits; `is_clean_end` tells damage from the real end.
+`pg_waldump` validates the records. PostgreSQL treats the first invalid record as the end of the log, so corruption
+would silently discard all later commits. `is_clean_end` distinguishes corruption from the real end.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ _SEGMENT_NAME = re.compile(r"[0-9A-F]{24}(\.partial)?")
 
 @dataclass(frozen=True, slots=True)
 class ControlData:
-    """The facts of a data directory's `pg_control` file."""
+    """Selected fields of a data directory's `pg_control` file."""
 
     system_identifier: str
     redo_position: int
-    """Where crash recovery starts."""
+    """The WAL position at which crash recovery starts."""
 
 
 def parse_position(text: str) -> int:
@@ -71,7 +71,7 @@ def is_unpadded(partial: Path) -> bool:
 
 
 def valid_end(segments: Mapping[int, Path], start: int) -> int:
-    """Return the position behind the last record of the unbroken chain from `start`, or 0 if there is no record."""
+    """Return the position after the last record of the unbroken chain from `start`, or 0 if there is no record."""
     first = following = start // SEGMENT_BYTES
     if first not in segments:
         return 0
@@ -103,10 +103,10 @@ def segment_name(number: int) -> str:
 
 
 def is_clean_end(segments: Mapping[int, Path], end: int) -> bool:
-    """Return whether received WAL holds nothing behind `end` but the beginning of one record.
+    """Return whether the received WAL contains at most one incomplete record after `end`.
 
-    The server sends whole records or whole pages, into files that are padded with zeros. An incomplete record
-    therefore lacks its last page, and no record follows it.
+    The server sends whole records or whole pages, into files that are padded with zeros. An incomplete record therefore
+    lacks its last page, and no record follows it.
     """
     numbers = range(end // SEGMENT_BYTES, max(segments) + 1)
     if len(numbers) > _MAX_TAIL_SEGMENTS or any(number not in segments for number in numbers):
