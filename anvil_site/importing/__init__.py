@@ -1,4 +1,4 @@
-"""`anvil import s3`: copies buckets from another store through the S3 API, and can be repeated until the cut-over.
+"""Implements `anvil import s3`, which copies buckets from another S3 store and can be repeated until the cut-over.
 
-`buckets.py` is the entry point. docs/start/from-minio.md states what an import promises.
+`buckets.py` is the entry point. docs/start/from-minio.md describes the guarantees of an import.
 """

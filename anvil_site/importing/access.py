@@ -18,7 +18,7 @@ from anvil_site.s3client.store import Place, Store
 _BLOCK: Final = "publicAccessBlock"
 _FLAGS: Final = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets")
 _SAMPLES: Final = 5
-"""Objects of each public prefix that are requested anonymously."""
+"""The number of objects under each public prefix that are requested anonymously."""
 
 
 class AccessRules:
@@ -137,7 +137,7 @@ class AccessRules:
         return flags | present
 
     def _detect_account_block(self) -> None:
-        """AWS can block public access for a whole account, which only shows in the answers to anonymous requests."""
+        """Detect an account-wide public access block on AWS, which shows only in responses to anonymous requests."""
         context = self._context
         if "RestrictPublicBuckets" in self._block or context.source_product.startswith("minio"):
             return

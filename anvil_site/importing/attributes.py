@@ -49,7 +49,10 @@ class Attributes:
 
 
 def read_attributes(store: Store, version: Version, *, has_object_lock: bool) -> Attributes:
-    """Read them from their subresources: HEAD silently omits what the caller may not read, and follows links."""
+    """Read a version's tags, retention and legal hold from their subresources.
+
+    HEAD is not used, because it follows links and silently omits what the caller may not read.
+    """
     if version.is_marker:
         return Attributes()
     path = f"/{version.place}"

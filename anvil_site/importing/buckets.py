@@ -37,7 +37,7 @@ SKIPPABLE: Final = (
 def import_bucket(
     source: Store, target: Store, place: Place, options: Options, *, workers: Workers, output: Output
 ) -> None:
-    """Import what is below `place` and print a summary. Raises only errors that would affect every bucket."""
+    """Import the bucket or prefix `place` and print a summary. Raise only errors that would affect every bucket."""
     report = Report(output, place.bucket)
     try:
         listing = {"list-type": "2", "max-keys": "1", "prefix": place.key}
@@ -159,7 +159,7 @@ def _require_anvil(context: Context) -> None:
 
 
 def _copy_versioning(context: Context, settings: Settings) -> bool:
-    """Return whether the source bucket has or had versioning."""
+    """Copy the versioning setting, and return whether the source bucket has ever had versioning enabled."""
     wanted = settings.read(context.source, "versioning")
     if wanted is not None:
         with context.report.attempt(context.setting_name("versioning")):

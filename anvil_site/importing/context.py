@@ -19,7 +19,7 @@ class Options:
     replace_older: bool = False
     restore_missing: bool = False
     skip: frozenset[str] = frozenset()
-    """Names of bucket settings."""
+    """The names of the bucket settings that are not imported."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +27,7 @@ class Context:
     source: Store
     target: Store
     place: Place
-    """The bucket and the prefix."""
+    """The bucket and prefix to import."""
     options: Options
     workers: Workers
     journal: Journal
@@ -41,7 +41,7 @@ class Context:
 
     @property
     def probe(self) -> Place:
-        """A key for requests that only ask the target a question. Nothing is stored under it."""
+        """A key for requests that only probe the target. Nothing is stored under it."""
         return Place(self.place.bucket, f"{self.place.key}anvil-import-probe")
 
     def setting_name(self, name: str) -> str:

@@ -45,9 +45,9 @@ class _Transfer:
     reply: Reply
     """The source's description of the version."""
     headers: dict[str, str]
-    """For PutObject or CreateMultipartUpload."""
+    """The headers for PutObject or CreateMultipartUpload."""
     commit: dict[str, str]
-    """For the request that creates the version."""
+    """The headers for the request that commits the version."""
     result: Copied
 
 
@@ -57,7 +57,10 @@ class Copier:
     encryption: Encryption
 
     def copy(self, version: Version, imported: ImportedVersion, attributes: Attributes) -> Copied:
-        """Raises `CommandFailed`; a `Refused` with status 412 means that either side changed since it was listed."""
+        """Copy one version to the target, or raise `CommandFailed`.
+
+        A `Refused` with status 412 means that the source or target has changed since it was listed.
+        """
         target, commit, result = self.context.target, {IMPORT_OF: write_import(imported)}, Copied()
         if version.is_marker:
             target.connection.ask("DELETE", f"/{version.place}", headers=commit)
@@ -148,7 +151,7 @@ class Copier:
             raise
 
     def _put_part(self, reader: Reader, upload: Upload, part: Part) -> tuple[StoredPart, str]:
-        """Return the stored part and the MD5 of its content."""
+        """Copy one part, and return the stored part and the MD5 of its content."""
         span, digest = part.span, hashlib.md5(usedforsecurity=False)
 
         def blocks() -> Iterator[bytes]:

@@ -16,7 +16,7 @@ from anvil_site.s3client.store import Store
 
 _NO_OBJECT: Final = ("NoSuchBucket", "NoSuchKey", "NoSuchVersion")
 _NO_DOCUMENT: Final = ("NoSuchObjectLockConfiguration", "NotImplemented", "UnsupportedOperation")
-"""Codes that some stores send with status 400."""
+"""The error codes that some stores send with status 400 for an absent or unsupported document."""
 
 
 def read_text(store: Store, path: str, name: str, query: Mapping[str, str] | None = None) -> str | None:

@@ -1,4 +1,4 @@
-"""Gives copies, and the bucket's default, the server-side encryption that they have at the source."""
+"""Reproduces the source's server-side encryption for copied objects and for the bucket's default."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def uses_kms(reply: Reply) -> bool:
 
 
 def default_text(root: Element | None, key: str | None = None) -> str | None:
-    """Return a default encryption in one form, with `key` if given. SSE-S3 alone is the same as no default."""
+    """Return a normalized default encryption document, with `key` if given. Plain SSE-S3 is normalized to None."""
     if root is None:
         return None
     fields = {"SSEAlgorithm": root.findtext(f"{_DEFAULT}/SSEAlgorithm") or "AES256"}
@@ -41,7 +41,7 @@ def default_text(root: Element | None, key: str | None = None) -> str | None:
 
 
 class Encryption:
-    """Threads may share it."""
+    """Maps the source's encryption settings and KMS keys to those of the target. It is thread-safe."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -99,7 +99,10 @@ class Encryption:
             return self._keys.get(name, "")
 
     def _exists(self, name: str, place: Place) -> bool:
-        """S3 has no operation that looks up a key, but the start of an upload does so."""
+        """Return whether the target has the named KMS key.
+
+        S3 cannot look up keys, so this starts and aborts an upload.
+        """
         target = self._context.target
         try:
             upload = target.start_upload(place, {SSE: "aws:kms", _KEY: f"alias/{name}"})

@@ -1,6 +1,6 @@
-"""Remembers what imports wrote, so that a later run can tell a change at the source from a change at the target.
+"""Records what imports wrote, so that a later run can distinguish changes at the source from changes at the target.
 
-There is one SQLite file for each source, target and bucket. The listings of the current run are kept in temporary
+There is one SQLite file for each source, target and bucket. The listings of the current run are stored in temporary
 tables, which bounds memory and makes the comparison independent of the order in which a store lists its keys.
 """
 
@@ -71,7 +71,7 @@ class CopyRecord:
 
 @dataclass(frozen=True, slots=True)
 class SettingRecord:
-    """A bucket setting as an import last wanted it and as the target then showed it."""
+    """A bucket setting as an import last requested it and as the target then reported it."""
 
     source: str | None = None
     target: str | None = None
@@ -108,7 +108,7 @@ def open_journal(folder: Path, bucket: str) -> Iterator[Journal]:
 
 
 class Journal:
-    """Threads may share it."""
+    """The import journal of one bucket. It is thread-safe."""
 
     def __init__(self, database: sqlite3.Connection, bucket: str) -> None:
         self._database = database
@@ -117,7 +117,10 @@ class Journal:
         self._source_has_versions = True
 
     def bind(self, identity: str, *, is_new: bool) -> None:
-        """Forget everything unless it is about this target bucket, and not an earlier one with the same name."""
+        """Associate the journal with the target bucket.
+
+        Clear it if it belongs to an earlier bucket of the same name.
+        """
         if is_new or self._run("SELECT identity FROM bucket") != [(identity,)]:
             for table in ("copies", "settings", "replaced_source", "bucket"):
                 self._run(f"DELETE FROM {table}")  # noqa: S608 - the names are constants
@@ -210,10 +213,10 @@ class Journal:
         return self._version(rows[0]) if rows else None
 
     def check_source_replaced(self, prefix: str) -> bool:
-        """Return whether this or an earlier run found no imported version below its prefix left at the source.
+        """Return whether this or an earlier run found that the source has lost all imported versions under its prefix.
 
-        That is how a wiped or recreated source looks. Its creation date would not show it: AWS changes that date.
-        The finding is stored, because the next run would see what this run copies.
+        This indicates a wiped or recreated source. The bucket's creation date is unreliable, because AWS changes it.
+        The result is stored, because the next run would find the versions that this run copies.
         """
         query = """
             SELECT max(EXISTS (
@@ -226,7 +229,7 @@ class Journal:
         return any(each.startswith(prefix) or prefix.startswith(each) for (each,) in found)
 
     def settle_source_replaced(self, prefix: str) -> None:
-        """Forget such findings below `prefix` once no deletion is outstanding there."""
+        """Clear the results of `check_source_replaced` under `prefix` once no deletions are pending there."""
         if next(self.keys_with_deletions(prefix), None) is None:
             self._run("DELETE FROM replaced_source WHERE prefix >= ?1 AND prefix < ?1 || char(1114111)", prefix)
 

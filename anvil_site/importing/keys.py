@@ -44,9 +44,10 @@ class KeySync:
     omissions: Omissions
 
     def sync(self, key: str) -> None:
-        """Start with the latest version, so that an older or deleted one is never current, not even for a moment.
+        """Import all versions of a key.
 
-        The others follow oldest first, which is the cheapest order for the target.
+        The latest version is copied first, so that an older or deleted one is never current. The others follow oldest
+        first, which is the cheapest order for the target.
         """
         journal = self.context.journal
         latest = self._on_top(journal.latest_source(key))
@@ -81,7 +82,10 @@ class KeySync:
                     obstacle = ""
 
     def _on_top(self, latest: SourceVersion) -> SourceVersion:
-        """Make the latest version the newest. AWS dates a multipart object by the start of its upload."""
+        """Give the latest version the newest timestamp of its key.
+
+        AWS dates a multipart object by the start of its upload.
+        """
         listed = replace(latest.listed, is_latest=True)
         newest = self.context.journal.newest_time(listed.place.key, listed.version_id)
         if newest is None or newest < latest.created or created_of(latest.target_id) is not None:
@@ -89,7 +93,7 @@ class KeySync:
         return replace(latest, listed=listed, created=newest + TICK)
 
     def _sync_version(self, version: SourceVersion, *, may_copy: bool) -> bool:
-        """Return whether the target has the version, or something that superseded it."""
+        """Import one version, and return whether the target now has it or a version that superseded it."""
         journal, listed = self.context.journal, version.listed
         key, is_present = listed.place.key, False
         record = journal.record(key, listed.version_id)
@@ -121,7 +125,7 @@ class KeySync:
         self._copy(version, None)
 
     def _update(self, version: SourceVersion, record: CopyRecord, copy: Version) -> None:
-        """Handle a copy that is as an import left it."""
+        """Apply the source's changes to a copy whose content is unchanged since its import."""
         listed = version.listed
         replacement = replace(version, created=max(version.created, record.created))
         if not record.matches_source(listed):

@@ -1,4 +1,4 @@
-"""Translates another store's lifecycle rules into S3's. A translated rule never deletes more or earlier. Pure."""
+"""Translates another store's lifecycle rules into S3's. A translated rule never deletes more or earlier."""
 
 from __future__ import annotations
 
@@ -21,7 +21,10 @@ class Rules:
 
 
 def translate_rules(root: Element | None) -> Rules:
-    """Unknown elements stay in their rule, so that the target refuses it: they might restrict what it deletes."""
+    """Translate a lifecycle configuration, recording what was changed or omitted.
+
+    Unknown elements are preserved so that the target rejects the rule, because they might restrict what it deletes.
+    """
     result = Rules()
     for rule in () if root is None else root.findall("Rule"):
         name = rule_name(rule)
@@ -64,7 +67,11 @@ def _remove_extensions(rule: Element) -> list[str]:
 
 
 def _normalize_filter(rule: Element) -> None:
-    """MinIO accepts a rule without a filter, both forms in one document, and an <And> with one condition."""
+    """Rewrite a rule's filter in standard S3 form.
+
+    MinIO also accepts a rule without a filter, <Prefix> and <Filter> in one document, and an <And> with a single
+    condition.
+    """
     prefix, conditions = rule.find("Prefix"), rule.find("Filter")
     if conditions is None:
         conditions = SubElement(rule, "Filter")

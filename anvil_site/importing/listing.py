@@ -17,12 +17,12 @@ from dataplane.metadata.versions.version_ids import can_keep, created_of, derive
 NULL: Final = "null"
 TICK: Final = timedelta(microseconds=1)
 _MD5_OF_NOTHING: Final = "d41d8cd98f00b204e9800998ecf8427e"
-"""SeaweedFS lists an empty object without its ETag."""
+"""The ETag of an empty object, which SeaweedFS omits from listings."""
 
 
 @dataclass(frozen=True, slots=True)
 class Version:
-    """An entry of a listing."""
+    """An object version or delete marker in a listing."""
 
     place: Place
     version_id: str
@@ -33,7 +33,10 @@ class Version:
     is_latest: bool = True
     owner: str = ""
     needs_id: bool = True
-    """False in a source bucket that never had versioning, whose store may reject the parameter `versionId`."""
+    """Whether requests must include `versionId`.
+
+    It is False for a source bucket that never had versioning, whose store may reject the parameter.
+    """
 
     def __str__(self) -> str:
         return str(self.place) if self.version_id == NULL else f"{self.place} (version {self.version_id})"
@@ -43,7 +46,7 @@ class Version:
         return Observed(self.modified.replace(microsecond=0), self.etag)
 
     def predates(self, bucket_created: datetime) -> bool:
-        """Return whether it is older than its bucket, which shows that it was imported."""
+        """Return whether the version is older than its bucket, which shows that it was imported."""
         return self.modified + timedelta(seconds=1) < bucket_created
 
     @property
@@ -55,14 +58,14 @@ class Version:
 class SourceVersion:
     listed: Version
     created: datetime
-    """Its time at the target, which also orders the versions that the source lists with the same time."""
+    """The version's timestamp at the target. It also orders versions that the source lists with the same time."""
     target_id: str
     derived_id: str
-    """The id for a version whose own cannot be kept. Earlier releases gave such an id to every version."""
+    """The id to use if the source's version id cannot be preserved. Earlier releases used it for every version."""
 
 
 def source_versions(store: Store, place: Place) -> Iterator[SourceVersion]:
-    """Yield everything below `place`. Raises `CommandFailed`."""
+    """Yield each version under `place` with its id and timestamp at the target. May raise `CommandFailed`."""
     for _, group in groupby(list_versions(store, place), key=lambda each: (each.place.key, each.modified)):
         previous: datetime | None = None
         for position, version in enumerate(reversed(list(group))):  # Stores list the newest version first.
@@ -83,7 +86,10 @@ def _time_in_id(version: Version) -> datetime | None:
 
 
 def list_versions(store: Store, place: Place) -> Iterator[Version]:
-    """Yield everything below `place`, or raise `CommandFailed`: an incomplete listing would look like deletions."""
+    """Yield all versions under `place`.
+
+    Raise `CommandFailed` if the listing is incomplete, because the missing entries would look like deletions.
+    """
     query = {"versions": "", "prefix": place.key, "encoding-type": "url"}
     while True:
         try:

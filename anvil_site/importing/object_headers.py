@@ -1,4 +1,4 @@
-"""Translates the headers of an object at the source into those of the request that writes its copy. Pure."""
+"""Translates the headers of a source object into those of the request that writes its copy."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _KEPT: Final = frozenset(
 
 class Checksum(NamedTuple):
     algorithm: str
-    """In lower case."""
+    """The name of the checksum algorithm, in lower case."""
     value: str
     is_composite: bool
 

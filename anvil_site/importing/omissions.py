@@ -1,4 +1,4 @@
-"""Finds the settings and ACLs that an import never copies, so that it can name them."""
+"""Finds and reports the settings and ACLs that an import never copies."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ class Omissions:
     def __init__(self, context: Context) -> None:
         self._context = context
         self.bucket_owner = ""
-        """Empty unless objects can have other owners and ACLs that matter."""
+        """The id of the source bucket's owner, or "" if object owners and ACLs need not be checked."""
 
     def read_owner(self) -> None:
-        """Raises `CommandFailed`."""
+        """Read the source bucket's owner and report the grants in its ACL. May raise `CommandFailed`."""
         context = self._context
         if "acl" in context.options.skip or context.source_product.startswith("minio"):  # MinIO has no ACLs.
             return

@@ -1,4 +1,4 @@
-"""Splits another store's bucket policy into the statements that can be imported without widening access. Pure."""
+"""Selects the statements of another store's bucket policy that can be imported without widening access."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _IDENTITY_KEY: Final = re.compile(r"aws:(principal|userid|username|source(accoun
 @dataclass(slots=True)
 class Policy:
     head: dict[str, Any] = field(default_factory=dict)
-    """All fields but the statements."""
+    """The top-level fields of the policy, except for its statements."""
     statements: list[Statement] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
 
@@ -58,7 +58,7 @@ class Policy:
 
 
 def translate_policy(text: str | None) -> Policy:
-    """Leave out what is allowed to named identities: at the target, the same name may be somebody else."""
+    """Parse a policy and omit its grants to named identities, whose names may mean other principals at the target."""
     if text is None or text.startswith("<"):  # A store without policies may list the bucket instead.
         return Policy()
     try:
@@ -88,7 +88,7 @@ def statement_name(statement: Statement) -> str:
 
 
 def _depends_on_identity(statement: Statement) -> bool:
-    """Return whether it has a NotPrincipal, or a condition key or policy variable that identifies the caller."""
+    """Return whether a statement has a NotPrincipal, or a condition key or variable that identifies the caller."""
     return "NotPrincipal" in statement or _IDENTITY_KEY.search(json.dumps(statement)) is not None
 
 

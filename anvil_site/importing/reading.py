@@ -19,7 +19,7 @@ from anvil_site.s3client.store import Store
 from anvil_site.s3client.transfers.workers import Workers
 
 BLOCK_BYTES: Final = 8 << 20
-"""The most that a thread holds in memory."""
+"""The maximum amount of content that a thread holds in memory."""
 WITH_CHECKSUM: Final = {"x-amz-checksum-mode": "ENABLED"}
 _MULTIPART_ETAG: Final = re.compile(r"[0-9a-f]{32}-([1-9][0-9]{0,4})")
 
@@ -44,7 +44,7 @@ class Reader:
     store: Store
     version: Version
     etag: str = ""
-    """If set, every request fails once the version has other content."""
+    """The expected ETag. If it is set, requests fail once the version's content changes."""
 
     def head(self, **query: str) -> Reply:
         path, headers = f"/{self.version.place}", WITH_CHECKSUM | self._condition
@@ -77,7 +77,7 @@ class Reader:
         return digest.digest()
 
     def parts(self, workers: Workers) -> list[Part] | None:
-        """Return the parts of a multipart object, or None if the store does not tell them."""
+        """Return the parts of a multipart object, or None if the store does not report them."""
         try:
             found = workers.parts(self._part, range(1, part_count(self.etag) + 1))
         except Hopeless:

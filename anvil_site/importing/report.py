@@ -1,4 +1,4 @@
-"""Tells the user what an import did with each object and setting, and decides its exit status."""
+"""Reports what an import did with each object and setting, and determines its exit status."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ from anvil_site.s3client.output import Output
 
 
 class Outcome(enum.Enum):
-    """The value is the text in the summary; the name, in lower case, is the field in JSON."""
+    """The result of importing an item. The value appears in the summary, and the lower-case name in JSON output."""
 
     COPIED = "copied"
     THERE = "were there"
     FAILED = "failed"
     UPDATED = "updated"
-    """The tags, retention or legal hold of an earlier copy."""
+    """The tags, retention or legal hold of an earlier copy were updated."""
     DELETED = "deleted"
     CHANGED = "changed"
-    """It arrived complete and no less protected, but in another form."""
+    """The item was imported completely and with no less protection, but in a different form."""
     KEPT = "kept"
-    """It was changed at the target and not at the source."""
+    """The item was left alone because it changed at the target and not at the source."""
     TARGET_ONLY = "only at the target"
     LEFT_OUT = "left out"
     CONFLICT = "in conflict"
@@ -42,7 +42,7 @@ class ConflictError(CommandFailed):
 
 
 class Report:
-    """The findings about one bucket. Threads may share it."""
+    """A thread-safe report on the import of one bucket."""
 
     def __init__(self, output: Output, bucket: str) -> None:
         self.output = output

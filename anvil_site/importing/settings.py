@@ -1,4 +1,4 @@
-"""Brings a bucket setting from the source to the target, unless somebody changed it at the target."""
+"""Copies bucket settings from the source to the target, unless they were changed at the target."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ from anvil_site.s3client.store import Place, Store
 Part = TypeVar("Part")
 
 PLAIN_SETTINGS: Final = ("ownershipControls", "cors", "tagging", "website")
-"""They need no translation."""
+"""The settings that are copied without translation."""
 _NEEDS_OWN_BUCKET: Final = ("object-lock", "ownershipControls")
-"""Like Allow statements and lifecycle rules, these must not reach objects that do not come from the source."""
+"""The settings that, like Allow statements and lifecycle rules, must apply only to imported objects."""
 _PROPAGATION_SECONDS: Final = 1.0
 """The time until all processes of the target apply a changed setting."""
 
@@ -131,7 +131,7 @@ class Settings:
         return refused
 
     def try_write(self, name: str, text: str | None) -> Refused | None:
-        """Return the error if the target refuses the content of the document. Other errors are raised."""
+        """Write a setting, and return the error if the target rejects its content. Other errors are raised."""
         try:
             self.write(name, text)
         except Refused as error:
