@@ -1,5 +1,5 @@
-"""One port that speaks HTTP/1.1, HTTP/2 without TLS (h2c) and gRPC.
+"""Serves HTTP/1.1, cleartext HTTP/2 (h2c) and gRPC on a single port.
 
-`protocol.py` is what uvicorn is given as its `http=` class; `grpc_server.py` runs the gRPC server behind it.
-Knows nothing of S3, tenants or objects: it hands ASGI requests to one application and gRPC calls to one server.
+`protocol.py` provides the class for uvicorn's `http=` setting, and `grpc_server.py` runs the gRPC server behind it. The
+listener is independent of S3: it passes HTTP requests to one ASGI application and gRPC calls to one server.
 """

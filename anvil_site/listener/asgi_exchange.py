@@ -1,7 +1,4 @@
-"""An ASGI request and reply over one HTTP/2 stream.
-
-Must not know frames and windows: `streams.py` does.
-"""
+"""Runs an ASGI application on an HTTP/2 stream. Framing and flow control are delegated to `streams.py`."""
 
 from __future__ import annotations
 
@@ -26,7 +23,7 @@ _FORBIDDEN_BYTES = re.compile(rb"[\0\r\n]").search
 
 
 def reply_block(status: int, headers: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
-    """A reply's header list as HTTP/2 wants it."""
+    """Build an HTTP/2 response header list, with lower-case names and without connection-specific headers."""
     block = [(b":status", b"%d" % status)]
     for name, value in headers:
         lowered = name.lower()
@@ -38,7 +35,7 @@ def reply_block(status: int, headers: Iterable[tuple[bytes, bytes]]) -> list[tup
 
 
 class AsgiExchange:
-    """Runs the application once. `default_headers` go before the application's own, as uvicorn does."""
+    """One ASGI request and its response. As in uvicorn, `default_headers` precede the application's headers."""
 
     def __init__(self, stream: Stream, scope: Message, default_headers: list[tuple[bytes, bytes]]) -> None:
         self._stream = stream
@@ -49,7 +46,7 @@ class AsgiExchange:
         self._head: list[tuple[bytes, bytes]] | None = None
         self._started = False
         self._left_bytes: int | None = None
-        """What content-length promises and has not been sent."""
+        """The number of bytes declared by Content-Length that have not been sent yet."""
         self._without_body = False
 
     async def run(self, app: AsgiApp) -> None:
@@ -103,7 +100,7 @@ class AsgiExchange:
             await self._body(message.get("body", b""), more_body=message.get("more_body", False))
 
     def _start(self, message: Message) -> None:
-        """Keeps the head back for the first piece of the body: a reply without one ends with its head."""
+        """Buffer the response headers, so that they can end the stream if the body turns out to be empty."""
         status = message["status"]
         headers = [*self._default_headers, *message.get("headers", ())]
         self._without_body = self._stream.head.method == "HEAD" or status in (204, 304)

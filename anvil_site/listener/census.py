@@ -1,7 +1,7 @@
-"""How many connections and streams are open in this process, and what the listener ended by itself.
+"""Publishes metrics for this process's open connections and streams, and for those that the listener rejected.
 
-Streams are counted in a plain number and published now and then: a gauge of its own kind costs more than the rest of
-a small request's bookkeeping.
+Streams are counted in a plain integer and published periodically, because updating a gauge would cost more than the
+rest of a small request's bookkeeping.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _CONNECTIONS = {protocol: LISTENER_CONNECTIONS.labels(protocol) for protocol in 
 
 
 class Census:
-    """One of a listener; its connections come and go in one loop."""
+    """The connection and stream counters of one listener, for use from a single event loop."""
 
     def __init__(self) -> None:
         self.streams = 0

@@ -1,4 +1,4 @@
-"""How a connection is ended whose peer is not waited for any more. Must not know protocols."""
+"""Aborts TCP connections with a reset, and detects resets by the peer."""
 
 from __future__ import annotations
 
@@ -17,8 +17,11 @@ def was_reset(transport: asyncio.Transport) -> bool:
 
 
 def cut(transport: asyncio.Transport) -> None:
-    """Ends it by a reset. A plain close leaves what the peer has not taken to the kernel, which for a peer that takes
-    nothing keeps megabytes of it for minutes; and the peer would take what it has for all there is."""
+    """Abort the connection with a TCP reset.
+
+    After a normal close, the kernel could hold megabytes of unsent data for minutes, and the peer could mistake a
+    truncated response for a complete one.
+    """
     connection = transport.get_extra_info("socket")
     if connection is not None:
         with contextlib.suppress(OSError):

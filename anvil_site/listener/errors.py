@@ -1,17 +1,18 @@
-"""What the listener raises to applications and to itself."""
+"""The exceptions raised by the listener."""
 
 from __future__ import annotations
 
 
 class ClientGone(ConnectionResetError):
-    """`send` after the client closed the connection or cancelled the stream.
+    """The client closed the connection or cancelled the stream.
 
-    ASGI 2.4 asks for an `OSError` here; being a `ConnectionResetError` it can be told from a disk's.
+    ASGI 2.4 requires `send` to raise an `OSError` in this case. Subclassing `ConnectionResetError` distinguishes it
+    from disk errors.
     """
 
 
 class FrameError(Exception):
-    """The peer broke HTTP/2 or a bound of the listener: the connection ends with GOAWAY `code`."""
+    """The peer violated HTTP/2 or a listener limit. The connection is closed with a GOAWAY that carries `code`."""
 
     def __init__(self, code: int, message: str) -> None:
         super().__init__(message)

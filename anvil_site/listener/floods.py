@@ -1,7 +1,7 @@
-"""What a peer may do often: the meters of one HTTP/2 connection. Pure: the caller brings the time.
+"""Rate-limits the frames of an HTTP/2 connection to defend against floods.
 
-Each of these costs the peer a few bytes and us an answer, a lookup or a started request (rapid reset, CVE-2023-44487;
-SETTINGS, PING and empty-frame floods, CVE-2019-9512 and its kin). Must not know frames' contents or streams.
+The limited frames cost the peer a few bytes, but cost the server a response, a lookup or a started request. See rapid
+reset (CVE-2023-44487) and the SETTINGS, PING and empty-frame floods (CVE-2019-9512 and related).
 """
 
 from __future__ import annotations
@@ -13,7 +13,10 @@ from anvil_site.listener.limits import KIB, Limits, TokenBucket
 
 
 class FloodGuard:
-    """Each method raises `FrameError` with ENHANCE_YOUR_CALM once there was too much of its kind."""
+    """The flood limits of one connection.
+
+    Each method raises `FrameError` with ENHANCE_YOUR_CALM when its limit is exceeded.
+    """
 
     def __init__(self, limits: Limits, now_seconds: float) -> None:
         self._control = TokenBucket(limits.control_burst, limits.control_per_second, now_seconds)
@@ -22,15 +25,15 @@ class FloodGuard:
         self._credited_bytes = 0
 
     def control(self, now_seconds: float, what: str) -> None:
-        """A frame that does nothing useful or asks for an answer."""
+        """Count a frame that requires a response or does no useful work."""
         self._spend(self._control, now_seconds, what)
 
     def reset(self, now_seconds: float, what: str) -> None:
-        """A stream that came to nothing by the peer's doing."""
+        """Count a stream that the peer cancelled or that had to be refused."""
         self._spend(self._resets, now_seconds, what)
 
     def window_update(self, now_seconds: float, sent_bytes: int) -> None:
-        """`sent_bytes` of DATA since the connection began earn the updates that answer them."""
+        """Count a WINDOW_UPDATE. The allowance grows with `sent_bytes`, the total DATA sent on the connection."""
         self._updates.earn((sent_bytes - self._credited_bytes) / KIB)
         self._credited_bytes = sent_bytes
         self._spend(self._updates, now_seconds, "WINDOW_UPDATE frames")

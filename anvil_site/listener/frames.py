@@ -1,7 +1,7 @@
-"""Cuts the bytes of an HTTP/2 connection into frames (RFC 9113, 4) without copying bodies. Pure.
+"""Splits the input of an HTTP/2 connection into frames (RFC 9113, 4) without copying request bodies.
 
-Stands in front of the `h2` library, so that bounds hold before a frame is buffered and DATA never passes through
-h2's own buffers. Knows frame headers and header blocks; must not know streams, windows or what a frame means.
+Limits on frames and header blocks are enforced before a frame is buffered. Streams and flow control are handled in
+`h2_connection.py`.
 """
 
 from __future__ import annotations
@@ -22,27 +22,30 @@ PADDED = 0x8
 
 HEADER_BYTES = 9
 CONTROL_FRAME_BYTES = 16 * 1024
-"""SETTINGS, GOAWAY and the like; every implementation accepts this much and nobody needs more."""
+"""The maximum size of a control frame such as SETTINGS or GOAWAY.
+
+Every implementation accepts this size, and none needs more.
+"""
 
 _unpack_header = struct.Struct(">HBBBI").unpack_from
 
 Piece = tuple[int, int, int, bytes | memoryview, int, bool]
-"""Type, flags, stream, bytes, length of the frame (on its first piece, else -1), whether this completes the frame.
+"""A frame or part of one: type, flags, stream id, bytes, frame length, and whether the frame is now complete.
 
-DATA comes in pieces as it arrives, without its padding; HEADERS to CONTINUATION whole and with their frame header;
-PRIORITY and unknown frames without their bytes, because nobody reads them.
+The length is -1 on all but a frame's first piece. DATA is delivered in pieces as it arrives, without padding. PRIORITY
+and unknown frames are delivered without their unused bytes. All other frames are delivered whole, with their header.
 """
 
 
 class FrameSplitter:
-    """One connection's input after the preface. `feed` raises `FrameError` where the peer breaks a rule."""
+    """An incremental frame parser for the input after the preface. `feed` raises `FrameError` on a violation."""
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
         self._partial = bytearray()
         self._needed = HEADER_BYTES
         self._left = 0
-        """Bytes to come of the DATA frame, or of the frame to skip, that we are in."""
+        """The number of bytes remaining in the current DATA frame or skipped frame."""
         self._head = (0, 0, 0)
         self._opened = -1
         self._block_stream = 0
@@ -50,11 +53,11 @@ class FrameSplitter:
         self._continuations = 0
         self._begun = False
         self.frames = 0
-        """Begun so far."""
+        """The number of frames started so far."""
 
     @property
     def unfinished(self) -> bool:
-        """Whether the peer owes the rest of a frame or of a header block, other than of a body."""
+        """Whether a header block or a frame other than DATA has been only partly received."""
         if self._block_stream:
             return True
         return bool(self._partial) and (self._needed == HEADER_BYTES or self._head[0] != DATA)
@@ -118,7 +121,7 @@ class FrameSplitter:
         yield self._whole(raw)
 
     def _begin(self, data: bytes | bytearray, position: int) -> int:
-        """Checks the frame header there; sets `_head` and returns the length."""
+        """Validate the frame header at `position`, store it in `_head` and return the payload length."""
         high, low, kind, flags, stream = _unpack_header(data, position)
         length: int = high << 8 | low
         stream &= 0x7FFFFFFF
@@ -142,7 +145,7 @@ class FrameSplitter:
         return length
 
     def _check_block(self, kind: int, flags: int, stream: int, length: int) -> None:
-        """Between HEADERS and its END_HEADERS only CONTINUATION may come, and only so many."""
+        """Enforce that only CONTINUATION frames continue a header block, and limit their number and size."""
         if kind == CONTINUATION:
             if not self._block_stream or stream != self._block_stream:
                 raise FrameError(ErrorCodes.PROTOCOL_ERROR, "CONTINUATION without a header block before it")
@@ -163,7 +166,10 @@ class FrameSplitter:
             )
 
     def _streams(self, length: int) -> bool:
-        """Whether the frame need not be complete before it is passed on (padding can only be told from the start)."""
+        """Return whether the current frame can be passed on before it is complete.
+
+        Padded DATA must be buffered whole.
+        """
         kind, flags, _ = self._head
         return kind == PRIORITY or kind > CONTINUATION or (kind == DATA and not (flags & PADDED and length))
 

@@ -1,8 +1,7 @@
-"""gRPC streams of the shared port: our services answer on them, all others are those of grpcio's server.
+"""Dispatches gRPC calls on the shared port to Anvil's servicers, or proxies them to grpcio's server.
 
-That one listens on a unix socket, and messages go through to it as bytes. Flow control reaches through too: a caller
-that does not read makes the server wait, a server that does not read closes the stream's window. Must not know any
-service or frames.
+That server listens on a Unix socket, and messages are forwarded to it as bytes. Flow control works end to end: a client
+that stops reading blocks the server, and a server that stops reading exhausts the stream's window.
 """
 
 from __future__ import annotations
@@ -26,9 +25,12 @@ from anvil_site.listener.streams import Stream
 logger = logging.getLogger(__name__)
 
 STATUS_SECONDS = 5.0
-"""How long a status may take when a write has failed; on a unix socket it is there already or never comes."""
+"""The time to wait for a status after a failed write. On a Unix socket it arrives immediately or never."""
 _HEALTH_SERVICE = b"/grpc.health.v1.Health/"
-"""Its methods take one message. We enforce that here, because grpc.aio leaves a call without one open for ever."""
+"""The path prefix of the health service, whose methods take exactly one message.
+
+The bridge enforces this, because grpc.aio leaves a call without a message open forever.
+"""
 _END_OF_REPLIES: Any = grpc.aio.EOF  # type: ignore[attr-defined]
 _WATCHES = frozenset(
     {
@@ -38,18 +40,18 @@ _WATCHES = frozenset(
         b"/authzed.api.v1.WatchService/Watch",
     }
 )
-"""Calls that end only when somebody ends them: no work in progress, whatever their callers think."""
+"""The watch methods, which run until they are cancelled and do not count as in-flight work."""
 
 
 class GrpcBridge:
-    """A `StreamHandler` for gRPC's calls."""
+    """The `StreamHandler` that serves gRPC calls."""
 
     def __init__(self, channel: grpc.aio.Channel, servicers: Servicers, limits: Limits) -> None:
         self._channel = channel
         self._servicers = servicers
         self._limits = limits
         self._calls: set[_Call | DirectCall] = set()
-        """In progress, without watches."""
+        """The in-flight calls, excluding watches."""
         self._watches: set[_Call | DirectCall] = set()
         self._partial = PartialMessages(limits.grpc_partial_bytes)
 
@@ -98,13 +100,16 @@ class GrpcBridge:
         return DirectCall(stream, method_of(stream, handler), self._limits, self._partial)
 
     def end_watches(self) -> None:
-        """Tells who watches to watch another node: this one is going."""
+        """End all watches with UNAVAILABLE, so that their clients reconnect to another node."""
         for call in list(self._watches):
             call.refuse(grpc_wire.GrpcRefusal(grpc_wire.UNAVAILABLE, "the node is draining"))
 
 
 class _Call:
-    """One call: a task moves requests, this one moves replies; whichever sees the end first cancels the other."""
+    """A call proxied to grpcio's server.
+
+    One task forwards requests and another forwards responses; the first to detect the end cancels the other.
+    """
 
     def __init__(self, stream: Stream, channel: grpc.aio.Channel, limits: Limits, partial: PartialMessages) -> None:
         self._stream = stream
@@ -130,7 +135,7 @@ class _Call:
                 await requests
 
     def refuse(self, refusal: grpc_wire.GrpcRefusal) -> None:
-        """Ends the call from our side."""
+        """Cancel the call and end it with the status of `refusal`."""
         self._refusal = refusal
         self._call.cancel()
 
@@ -161,7 +166,7 @@ class _Call:
         await self._call._cython_call.send_serialized_message(bytes(grpc_wire.whole(message)))
 
     async def _expect_status(self) -> None:
-        """A request could not be sent, so the call is over; the replies' side tells how, once the status is here."""
+        """Wait for the server's status after a failed write, and end the call with UNAVAILABLE if none arrives."""
         try:
             await asyncio.wait_for(asyncio.shield(self._call.code()), STATUS_SECONDS)
         except TimeoutError:

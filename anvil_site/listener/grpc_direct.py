@@ -1,7 +1,7 @@
-"""gRPC calls that are answered on their HTTP/2 stream by the servicers themselves.
+"""Runs gRPC servicers directly on HTTP/2 streams.
 
-They would cost several times as much CPU time if each went through a client and a server of grpcio, as `grpc_bridge.py`
-does with health and reflection. To servicers and interceptors nothing is different. Must not know any service.
+Proxying each call through a grpcio client and server, as `grpc_bridge.py` does for health and reflection, would cost
+several times as much CPU time. Servicers and interceptors see the same interface either way.
 """
 
 from __future__ import annotations
@@ -40,14 +40,14 @@ _METHOD: Final = "gRPC method"
 
 @dataclass(frozen=True, slots=True)
 class _Details:
-    """`grpc.HandlerCallDetails`: what handlers and interceptors are found by."""
+    """An implementation of `grpc.HandlerCallDetails`, used to look up handlers and interceptors."""
 
     method: str
     invocation_metadata: Sequence[tuple[str, str | bytes]] = ()
 
 
 class Servicers:
-    """Takes the place of a `grpc.aio.Server` in what the generated code calls `add_..._to_server`."""
+    """A registry of servicers that replaces `grpc.aio.Server` in the generated `add_..._to_server` functions."""
 
     def __init__(self, interceptors: Sequence[grpc.aio.ServerInterceptor[Any, Any]]) -> None:
         self._services: list[Any] = []
@@ -60,10 +60,10 @@ class Servicers:
         self._services.extend(handlers)
 
     def add_registered_method_handlers(self, service: str, handlers: Any) -> None:
-        """The same handlers once more: generated code gives them in both ways."""
+        """Do nothing, because generated code also passes the same handlers to `add_generic_rpc_handlers`."""
 
     async def find(self, path: str) -> Any:
-        """The method's `grpc.RpcMethodHandler` with all interceptors around it, or None."""
+        """Return the method's `grpc.RpcMethodHandler`, wrapped in all interceptors, or None if it is unknown."""
         handler = self._found.get(path)
         if handler is None:
             handler = await self._take(_Details(path))
@@ -86,14 +86,17 @@ async def end_call(stream: Stream, trailers: grpc_wire.Headers) -> None:
 
 
 class Context:
-    """What servicers and interceptors use of `grpc.aio.ServicerContext`."""
+    """The subset of `grpc.aio.ServicerContext` that the servicers and interceptors use."""
 
     def __init__(self, call: DirectCall, metadata: Sequence[tuple[str, str | bytes]], kept: dict[str, Any]) -> None:
         self._call = call
         self.write = call.send
         self._metadata = metadata
         self.kept = kept
-        """What servicers have made of these metadata, but for the request id: calls with the same ones share it."""
+        """A cache of values that servicers derive from the metadata.
+
+        It is shared by calls whose metadata differs only in the request id.
+        """
         self._code: grpc.StatusCode | None = None
         self._details = ""
         self.trailing: Iterable[tuple[str, str | bytes]] = ()
@@ -120,7 +123,7 @@ class Context:
         self._call.send_head(metadata)
 
     def write_last(self, reply: Any) -> Awaitable[None]:
-        """As `write`, where the call ends with it: both leave together if they can."""
+        """Write the final response message, together with the trailers if possible."""
         return self._call.send(reply, last=True)
 
     async def abort(
@@ -132,7 +135,7 @@ class Context:
 
 
 class _Requests:
-    """What servicers iterate over: messages, decoded."""
+    """An async iterator over the decoded request messages of a call."""
 
     def __init__(
         self, messages: RequestMessages, decode: Callable[[grpc_wire.Message], Any] | None, call: DirectCall
@@ -157,24 +160,24 @@ class _Requests:
 
 
 class Method(NamedTuple):
-    """All that calls with the same head have in common."""
+    """The handler and parsed metadata that are shared by calls with identical request headers."""
 
     behaviour: Callable[[Any, Context], Any]
     decode: Callable[[grpc_wire.Message], Any] | None
     encode: Callable[[Any], bytes] | None
     many: bool
-    """Whether it takes a stream of messages."""
+    """Whether the method takes a stream of requests."""
     streams: bool
-    """Whether it answers with one."""
+    """Whether the method returns a stream of responses."""
     in_pieces: bool
-    """Whether it takes long messages as the pieces that they came in."""
+    """Whether the deserializer accepts a large message as the separate buffers in which it arrived."""
     proxied: bool
     timeout_seconds: float | None
     metadata: tuple[tuple[str, str | bytes], ...]
 
 
 def known_method(head: RequestHead) -> Method | None:
-    """Of an earlier call on the same connection."""
+    """Return the method cached by an earlier call with the same headers on this connection, if any."""
     return head.kept.get(_METHOD)
 
 
@@ -196,7 +199,7 @@ def method_of(stream: Stream, handler: Any) -> Method:
 
 
 class DirectCall:
-    """One call, in the task of its stream. `run` returns when it is answered or its client has gone."""
+    """A gRPC call that runs in its stream's task. `run` returns once it has responded or the client has gone."""
 
     def __init__(self, stream: Stream, method: Method, limits: Limits, partial: PartialMessages) -> None:
         self._stream = stream
@@ -206,7 +209,7 @@ class DirectCall:
         self._messages = RequestMessages(stream, limits, partial, in_pieces=method.in_pieces)
         self._refusal: grpc_wire.GrpcRefusal | None = None
         self._last: tuple[bytes, bytes | memoryview] | None = None
-        """The reply that leaves with the end: a few bytes, and those behind them."""
+        """The final message, as a short prefix and a payload, which is held back to be sent with the trailers."""
         self._cancelled = False
         if request_id := stream.head.request_id:
             metadata = (*metadata, (_REQUEST_ID, request_id.decode()))
@@ -233,18 +236,21 @@ class DirectCall:
             self._stream.when_lost = None
 
     def _cancel(self) -> None:
-        """Unless the call itself has brought the stream to its end, and goes on to its own."""
+        """Cancel the call's task, unless that task ended the stream itself and is about to finish."""
         if not self._cancelled and self._stream.task is not asyncio.current_task():
             self._cancelled = True
             self._stream.task.cancel()
 
     def refuse(self, refusal: grpc_wire.GrpcRefusal) -> None:
-        """Ends the call from our side."""
+        """Cancel the call and end it with the status of `refusal`."""
         self._refusal = refusal
         self._cancel()
 
     def end(self, refusal: grpc_wire.GrpcRefusal) -> NoReturn:
-        """The same out of a servicer, which would take an exception for one of its own."""
+        """End the call with the status of `refusal` from within its servicer.
+
+        This raises CancelledError, because the servicer would handle an ordinary exception as its own.
+        """
         self._refusal = refusal
         raise asyncio.CancelledError
 
@@ -287,7 +293,7 @@ class DirectCall:
         await end_call(stream, [*status, *trailing])
 
     async def _request(self) -> Any:
-        """Of a method that takes one."""
+        """Read and decode the request of a method that takes a single message."""
         message, decode = await self._messages.single(), self._method.decode
         return message if decode is None else decode(message)
 
@@ -300,7 +306,10 @@ class DirectCall:
         self._stream.send_head([*HEAD, *grpc_wire.encode_metadata(metadata)])
 
     async def send(self, reply: Any, *, last: bool = False) -> None:
-        """Waits while the client does not read. So does a long `last` one: its servicer counts the memory till then."""
+        """Send a response message, waiting while the client is not reading.
+
+        A large `last` message also waits, because its servicer accounts for the memory until it has been sent.
+        """
         stream = self._stream
         head, data = self._encoded(reply)
         if last and (not data or stream.takes(head, data)):
@@ -314,7 +323,7 @@ class DirectCall:
             raise asyncio.CancelledError from None
 
     def _encoded(self, reply: Any) -> tuple[bytes, bytes | memoryview]:
-        """A message as it is sent: a few bytes, and of a long one the many behind them."""
+        """Serialize and frame a message as two buffers. The second is a large message's uncopied payload, or empty."""
         if isinstance(reply, LongMessage):
             head, data = reply
         else:

@@ -1,4 +1,4 @@
-"""The messages of a gRPC call's request, cut out of the body as it comes. Must not know what is in them."""
+"""Reads the request messages of a gRPC call from its HTTP/2 stream as they arrive."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from anvil_site.listener.streams import Stream
 
 
 class PartialMessages:
-    """Bounds the messages whose end is still missing, of all calls together."""
+    """Limits the total memory that partly received messages use across all calls."""
 
     def __init__(self, limit_bytes: int) -> None:
         self._limit_bytes = limit_bytes
@@ -23,24 +23,27 @@ class PartialMessages:
 
 
 class RequestMessages:
-    """One after the other. Must be closed: what is held of an unfinished one counts until then."""
+    """A reader for the request messages of one call.
+
+    It must be closed to release a partial message's share of the memory limit.
+    """
 
     __slots__ = ("_held_bytes", "_in_pieces", "_limit_bytes", "_partial", "_reader", "_ready", "_stream")
 
     def __init__(self, stream: Stream, limits: Limits, partial: PartialMessages, *, in_pieces: bool = False) -> None:
-        """`in_pieces`: long messages may be tuples of their pieces."""
+        """Create a reader. If `in_pieces` is set, a large message may be returned as a tuple of buffers."""
         self._in_pieces = in_pieces
         self._stream = stream
         self._partial = partial
         self._limit_bytes = limits.grpc_message_bytes
         self._reader: grpc_wire.MessageReader | None = None
-        """Made when it is needed: most bodies are one message, which has come in one piece."""
+        """The message parser. It is created lazily, because most bodies are one message in one buffer."""
         self._ready: list[grpc_wire.Message] = []
-        """The next one is the last."""
+        """The complete messages that have not been returned yet, in reverse order."""
         self._held_bytes = 0
 
     async def next(self) -> grpc_wire.Message | None:
-        """None at the end. Raises `GrpcRefusal` and `ClientGone`."""
+        """Return the next message, or None at the end of the request. May raise `GrpcRefusal` or `ClientGone`."""
         while not self._ready:
             pieces = await self._stream.read_pieces()
             reader = self._reader

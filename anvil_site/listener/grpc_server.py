@@ -1,7 +1,6 @@
-"""The gRPC services of a worker, behind the shared port.
+"""Starts and stops the gRPC services that a worker serves on the shared port.
 
-Ours answer in the worker's loop. Health and reflection come with grpcio, whose server has a unix socket. Must not know
-what the services do.
+Anvil's services run directly in the worker's event loop. Health and reflection are served by grpcio on a Unix socket.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ WATCH_GRACE_SECONDS = 0.25
 
 
 class Service(Protocol):
-    """`name` is the full one, `package.Service`."""
+    """A gRPC service to register. `name` is fully qualified, as in `package.Service`."""
 
     @property
     def name(self) -> str: ...
@@ -41,7 +40,7 @@ class Service(Protocol):
 
 
 class GrpcServer:
-    """Running. `bridge` goes to `mux_protocol`; `stop` after uvicorn has served its last stream."""
+    """A running gRPC server. Pass `bridge` to `mux_protocol`, and call `stop` after uvicorn's last stream ends."""
 
     def __init__(
         self,
@@ -58,21 +57,21 @@ class GrpcServer:
         self.bridge = bridge
 
     async def set_serving(self, serving: bool) -> None:
-        """What grpc.health.v1 answers, for the whole server and each service."""
+        """Set the status that grpc.health.v1 reports for the server and each service."""
         state = health_pb2.HealthCheckResponse
         for name in ("", *self._names):
             await self._health.set(name, state.SERVING if serving else state.NOT_SERVING)
 
     async def drain(self) -> None:
-        """Health says NOT_SERVING from now on; calls go on."""
+        """Report NOT_SERVING to health checks from now on, while continuing to serve calls."""
         await self._health.enter_graceful_shutdown()
 
     def end_watches(self) -> None:
-        """Those who watch our health have a moment to hear of the drain; then they have to ask elsewhere."""
+        """End all watches after a short delay, which lets health watchers receive the drain status first."""
         asyncio.get_running_loop().call_later(WATCH_GRACE_SECONDS, self.bridge.end_watches)
 
     async def stop(self, grace_seconds: float = 0.0) -> None:
-        """Lets calls in progress finish for so long, then cancels them."""
+        """Stop the server, cancelling calls that do not finish within `grace_seconds`."""
         await self.drain()
         await self._channel.close(grace_seconds)
         await self._server.stop(grace_seconds)
@@ -91,7 +90,10 @@ async def start_grpc(
     interceptors: Sequence[grpc.aio.ServerInterceptor[Any, Any]] = (),
     limits: Limits | None = None,
 ) -> GrpcServer:
-    """Must run in the loop that uvicorn serves in. `socket_path` lies in a directory only this user can enter."""
+    """Start the gRPC server.
+
+    Call this in uvicorn's event loop, with `socket_path` in a directory that only this user can access.
+    """
     limits = limits or Limits()
     if len(bytes(socket_path)) > UNIX_PATH_BYTES:
         raise ValueError(

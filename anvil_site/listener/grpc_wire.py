@@ -1,7 +1,4 @@
-"""gRPC over HTTP/2 as bytes: metadata, timeouts, message framing, statuses (gRPC's PROTOCOL-HTTP2). Pure.
-
-Must not know `grpc` the library, streams or the network.
-"""
+"""Encodes and decodes the gRPC wire format (PROTOCOL-HTTP2): metadata, timeouts, message framing and statuses."""
 
 from __future__ import annotations
 
@@ -19,7 +16,7 @@ Headers = list[tuple[bytes, bytes]]
 
 INVALID_ARGUMENT, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED = 3, 4, 8
 UNIMPLEMENTED, INTERNAL, UNAVAILABLE = 12, 13, 14
-"""Statuses that the listener gives by itself, as numbers of the protocol."""
+"""The gRPC status codes that the listener itself sends."""
 
 _NOT_METADATA = frozenset(
     (b"te", b"content-type", b"content-length", b"host", b"user-agent", b"accept-encoding", b"expect", b"connection")
@@ -30,12 +27,12 @@ _TIMEOUT_UNITS = {b"H": 3600.0, b"M": 60.0, b"S": 1.0, b"m": 1e-3, b"u": 1e-6, b
 _TIMEOUT_DIGITS = 8
 PREFIX_BYTES = 5
 LONG_BYTES = 16 * 1024
-"""Shorter messages are copied out of what they came in."""
+"""The size below which a message is copied out of its receive buffer."""
 _MESSAGE_SAFE = "".join(map(chr, range(0x20, 0x7F))).replace("%", "")
 
 
 class GrpcRefusal(Exception):
-    """The call ends here with this status; its server is not asked."""
+    """The listener ends the call with this status, without involving the servicer."""
 
     def __init__(self, code: int, details: str) -> None:
         super().__init__(details)
@@ -44,12 +41,15 @@ class GrpcRefusal(Exception):
 
 
 def is_grpc(content_type: bytes) -> bool:
-    """application/grpc and its +proto; not grpc-web, which is another protocol."""
+    """Return whether the content type is application/grpc, with any suffix such as +proto. gRPC-Web is excluded."""
     return content_type[:16] == b"application/grpc" and content_type[16:17] in (b"", b"+", b";")
 
 
 def is_call(method: str, query: bytes, content_type: bytes) -> bool:
-    """Objects may have gRPC's content type too, but S3 has no POST with it that is without a query."""
+    """Return whether a request is a gRPC call.
+
+    An S3 object may have gRPC's content type, but S3 never sends it in a POST without a query string.
+    """
     return method == "POST" and not query and is_grpc(content_type)
 
 
@@ -65,7 +65,7 @@ def timeout_seconds(value: bytes) -> float:
 
 
 def find_timeout(headers: Headers) -> float | None:
-    """In seconds; None: the caller waits for as long as it takes."""
+    """Return the call's timeout in seconds, or None if it has none."""
     value = next((value for name, value in headers if name == b"grpc-timeout"), None)
     return None if value is None else timeout_seconds(value)
 
@@ -79,14 +79,14 @@ _KEPT_NAME_BYTES = 64
 
 @lru_cache(512)
 def _key_of(name: bytes) -> str:
-    """A header's name as metadata; "" where it is HTTP's, reserved by gRPC, or ours."""
+    """Return the metadata key for a header name, or "" if HTTP, gRPC or the listener reserves the name."""
     if name in _NOT_METADATA or (name.startswith(b"grpc-") and name not in _KEPT_RESERVED):
         return ""
     return "" if name.startswith(_OF_THE_LISTENER) else name.decode("ascii")
 
 
 def decode_metadata(headers: Headers) -> Metadata:
-    """The caller's own metadata: no HTTP headers and none of gRPC's reserved ones."""
+    """Decode the client's custom metadata, omitting HTTP headers and those reserved by gRPC."""
     metadata: Metadata = []
     for name, value in headers:
         key = _key_of(name) if len(name) <= _KEPT_NAME_BYTES else _key_of.__wrapped__(name)
@@ -102,14 +102,14 @@ def decode_metadata(headers: Headers) -> Metadata:
 
 
 def client_metadata(headers: Headers, address: str, scheme: str) -> Metadata:
-    """Where a call comes from, for a server that sees only our unix socket."""
+    """Return metadata with the client's address, scheme and user agent, which a servicer cannot otherwise see."""
     agent = next((value for name, value in headers if name == b"user-agent"), b"")
     said = {client.ADDRESS: address, client.SCHEME: scheme, client.AGENT: agent.decode("latin-1")}
     return [(name, value) for name, value in said.items() if value.isascii() and value.isprintable() and value]
 
 
 def call_metadata(headers: Headers, address: str, scheme: str) -> Metadata:
-    """All that a servicer gets."""
+    """Return all metadata for a servicer: the client's custom metadata and its connection details."""
     return [*decode_metadata(headers), *client_metadata(headers, address, scheme)]
 
 
@@ -123,7 +123,7 @@ def _decode_binary(key: str, value: bytes) -> bytes:
 
 @lru_cache(512)
 def _name_of(key: str) -> bytes:
-    """A header's name; b"" where it is gRPC's own."""
+    """Return the header name for a metadata key, or b"" if gRPC reserves it."""
     name = key.encode("ascii").lower()
     return b"" if name.startswith(b"grpc-") and name not in _KEPT_RESERVED else name
 
@@ -146,7 +146,7 @@ def status_trailers(code: int, details: str) -> Headers:
 
 
 def decode_status_message(value: bytes) -> str:
-    """The reverse of what `status_trailers` does to details; for tests and clients."""
+    """Decode a `grpc-message` value as encoded by `status_trailers`. Tests and clients use this."""
     return unquote_to_bytes(value).decode("utf-8", "replace")
 
 
@@ -159,7 +159,7 @@ def frame_message(message: bytes) -> bytes:
 
 
 Message = bytes | memoryview | tuple[memoryview, ...]
-"""A long one is not copied: it is a view of what came, or several."""
+"""A serialized message. A large one consists of one or more views of the receive buffers, to avoid copying."""
 
 
 def whole(message: Message) -> bytes | memoryview:
@@ -167,7 +167,7 @@ def whole(message: Message) -> bytes | memoryview:
 
 
 def only_message(body: memoryview | bytearray, limit_bytes: int) -> bytes | memoryview | None:
-    """The message of a body that is just one; None: the body is for `MessageReader`."""
+    """Return the message if `body` is exactly one message, or None if it must be parsed by `MessageReader`."""
     length = len(body) - PREFIX_BYTES
     if not 0 <= length <= limit_bytes or int.from_bytes(body[:PREFIX_BYTES]) != length:
         return None
@@ -176,18 +176,18 @@ def only_message(body: memoryview | bytearray, limit_bytes: int) -> bytes | memo
 
 
 class MessageReader:
-    """Cuts a request body into messages, one after the other, each at most `limit_bytes`."""
+    """An incremental parser that splits a request body into messages of at most `limit_bytes`."""
 
     def __init__(self, limit_bytes: int, *, compression_declared: bool = False) -> None:
         self._limit_bytes = limit_bytes
         self._compression_declared = compression_declared
         self._held: list[memoryview | bytearray] = []
         self._size = 0
-        """Of what is held."""
+        """The number of buffered bytes."""
         self._needed_bytes = 0
-        """From the beginning of what is held: up to there nothing can be said of it."""
+        """The number of bytes that must be buffered before parsing can continue."""
         self.held_bytes = 0
-        """Memory that a message takes whose end is still missing."""
+        """The memory retained by the incomplete message."""
 
     def feed(self, data: bytes | bytearray | memoryview) -> list[Message]:
         view = memoryview(data)
@@ -233,7 +233,7 @@ class MessageReader:
         return GrpcRefusal(INTERNAL, "a message has the compressed flag, but grpc-encoding names no compression")
 
     def _held_message(self) -> tuple[memoryview, ...]:
-        """That at the beginning of what is held, which is complete, and whose length was checked."""
+        """Return the first buffered message, which must be complete and have a validated length."""
         pieces, begin, left = [], PREFIX_BYTES, self._needed_bytes
         for held in self._held:
             piece = memoryview(held)[begin:left]
@@ -244,7 +244,7 @@ class MessageReader:
         return tuple(pieces)
 
     def _hold(self, piece: memoryview) -> None:
-        """Small pieces are joined: each one alone would take more memory than it has bytes."""
+        """Buffer a piece of a message. Small pieces are merged, because their overhead would exceed their size."""
         self._size += len(piece)
         last = self._held[-1] if self._held else None
         if may_be_kept(piece):

@@ -1,15 +1,13 @@
-"""HTTP/2's state of one connection (RFC 9113), as a server keeps it: settings, streams, windows, header blocks.
+"""Tracks the server-side state of an HTTP/2 connection (RFC 9113): settings, streams, windows and header blocks.
 
-Frames come from `frames.py`, whole and in an order that makes sense; here they are judged by what went before. How it
-differs from what a library would do:
+`frames.py` delivers well-formed frames, and this module validates them against that state. It differs from a
+general-purpose library in these ways:
 
-- A GOAWAY from the peer ends nothing: replies in flight are still sent. Ours is a frame and no state either.
-- The limit on concurrent streams, and a request's content-length, are for the owner to enforce, stream by stream.
-- The connection's window is given back on receipt, a stream's when its body is consumed. So a stalled stream stalls
-  itself alone. That window is small until the body is asked for: what nobody reads yet holds little.
-- A header block that is the same as one before is not read again.
-
-Must not know asyncio, ASGI or what the streams carry.
+- A GOAWAY in either direction changes no state, so in-flight responses are still sent.
+- The caller enforces the limit on concurrent streams and each request's Content-Length.
+- The connection window is replenished on receipt and a stream's window on consumption, so a stalled stream blocks only
+  itself. A stream's window stays small until its body is read, so waiting requests use little memory.
+- A header block that is identical to an earlier one is not decoded again.
 """
 
 from __future__ import annotations
@@ -52,16 +50,19 @@ from anvil_site.listener.request_head import (
 )
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-"""What every HTTP/2 client sends first (RFC 9113, 3.4)."""
+"""The connection preface that every HTTP/2 client sends first (RFC 9113, 3.4)."""
 LARGEST_WINDOW = 2**31 - 1
 DEFAULT_WINDOW: Final = 65535
 DEFAULT_FRAME_BYTES: Final = 16384
 CONNECTION_WINDOW_BYTES = 16 * MIB
-"""Given back on receipt, so it bounds only what is on the wire; it must not be what limits the throughput."""
+"""The connection's receive window.
+
+It is replenished on receipt, so it bounds only data in transit, and must be large enough not to limit throughput.
+"""
 LAST_STREAM_UNKNOWN = 2**31 - 1
-"""In the first GOAWAY of a graceful shutdown: requests on their way are still served (RFC 9113, 6.8)."""
+"""The last stream id in the first GOAWAY of a graceful shutdown, which admits requests in transit (RFC 9113, 6.8)."""
 RESETS_REMEMBERED: Final = 1024
-"""Streams that we gave up while their requests still came: what was on its way is no mistake of the peer."""
+"""The number of streams to remember after resetting them mid-request, so that frames in transit are not errors."""
 HEADS_REMEMBERED: Final = 16
 
 HEADER_TABLE_SIZE, ENABLE_PUSH, MAX_CONCURRENT_STREAMS, INITIAL_WINDOW_SIZE, MAX_FRAME_SIZE, MAX_HEADER_LIST_SIZE = (
@@ -84,14 +85,14 @@ class RequestReceived(NamedTuple):
 
 
 class TrailersReceived(NamedTuple):
-    """Of a request, which ends with them."""
+    """The peer ended a request with trailers."""
 
     stream_id: int
     headers: Headers
 
 
 class StreamReset(NamedTuple):
-    """By the peer, or for a mistake of the peer."""
+    """A stream was reset, either by the peer or because of the peer's error."""
 
     stream_id: int
 
@@ -101,13 +102,13 @@ class PingAnswered(NamedTuple):
 
 
 class PeerLeaves(NamedTuple):
-    """GOAWAY."""
+    """The peer sent GOAWAY."""
 
     code: int
 
 
 class LateHeaders(NamedTuple):
-    """Of a stream that we gave up."""
+    """The peer sent headers on a stream that the server has already reset."""
 
 
 Event = RequestReceived | TrailersReceived | StreamReset | PingAnswered | PeerLeaves | LateHeaders
@@ -123,22 +124,23 @@ def _number(value: int) -> bytes:
 
 
 class _OpenStream:
-    """One that is not closed at both ends."""
+    """The state of an open or half-closed stream."""
 
     __slots__ = ("outbound", "receiving", "sending", "window")
 
     def __init__(self, outbound: int, window_bytes: int, receiving: bool) -> None:
         self.outbound = outbound
-        """What the peer lets us send."""
+        """The stream's send window, in bytes."""
         self.window = StreamWindow(window_bytes)
         self.receiving = receiving
         self.sending = True
 
 
 class ServerConnection:
-    """Bytes to send collect inside; `take_output` hands them over. DATA is written straight into buffers.
+    """The state machine of one HTTP/2 connection, without any I/O.
 
-    Everything that receives raises `FrameError` where the connection must end.
+    Output accumulates in a buffer until `take_output` is called, but `write_data` appends to the caller's buffers.
+    Methods that process input raise `FrameError` if the connection must be closed.
     """
 
     def __init__(self, limits: Limits) -> None:
@@ -156,10 +158,10 @@ class ServerConnection:
         self._window = StreamWindow(CONNECTION_WINDOW_BYTES)
         self._output = bytearray()
         self._block = bytearray()
-        """Of headers, while its end is missing; and where it began."""
+        """The incomplete header block. `_block_begin` holds the flags and stream id of its HEADERS frame."""
         self._block_begin = (0, 0)
         self._heads: dict[bytes, RequestHead] = {}
-        """By their blocks, for as long as the header table stays as it is."""
+        """A cache of parsed request heads by encoded block, which is valid until the HPACK table changes."""
         self._heads_table = -1
         self._given_up: dict[int, None] = {}
         self._peer_window = DEFAULT_WINDOW
@@ -169,8 +171,10 @@ class ServerConnection:
         self.streams: dict[int, _OpenStream] = {}
 
     def open(self) -> None:
-        """Sends SETTINGS and the connection's window; the peer's preface has been seen. Our windows are in force from
-        now on: what comes before the peer has read this is within them too."""
+        """Send the initial SETTINGS and connection window, after the peer's preface has been received.
+
+        The windows apply immediately, because anything the peer may send before reading them also fits.
+        """
         self._advertise(self._advertised)
         self._output += frame(WINDOW_UPDATE, 0, 0, _number(CONNECTION_WINDOW_BYTES - DEFAULT_WINDOW))
 
@@ -182,8 +186,10 @@ class ServerConnection:
         self._advertise({MAX_CONCURRENT_STREAMS: count})
 
     def advertise_window(self, window_bytes: int) -> None:
-        """Streams begin with so much from now on, if that is more. The peer adds the difference to those that are open
-        (RFC 9113, 6.9.2)."""
+        """Raise the initial stream window to `window_bytes` if it is smaller.
+
+        The peer also adds the difference to open streams (RFC 9113, 6.9.2).
+        """
         if (more := window_bytes - self._first_window) > 0:
             self._first_window = window_bytes
             for stream in self.streams.values():
@@ -205,13 +211,16 @@ class ServerConnection:
         self._output += frame(GOAWAY, 0, 0, _number(last_stream) + _number(code) + reason.encode()[:256])
 
     def ping(self, data: bytes) -> None:
-        """`data`: eight bytes."""
+        """Send a PING with eight bytes of `data`."""
         self._output += frame(PING, 0, 0, data)
 
     # -- receiving -----------------------------------------------------------------------------------------------
 
     def receive(self, kind: int, flags: int, stream_id: int, raw: bytes | memoryview) -> Event | None:
-        """A whole frame with its header, other than DATA and WINDOW_UPDATE, which have methods of their own."""
+        """Process a complete frame, including its header, and return any resulting event.
+
+        DATA and WINDOW_UPDATE have their own methods.
+        """
         if kind == HEADERS and flags & (END_HEADERS | PADDED | _PRIORITY) == END_HEADERS and stream_id:
             return self._headers_received(flags, stream_id, bytes(raw[HEADER_BYTES:]))
         if kind in (HEADERS, CONTINUATION):
@@ -289,7 +298,7 @@ class ServerConnection:
         return self._headers_received(*self._block_begin, block)
 
     def _headers_received(self, flags: int, stream_id: int, block: bytes) -> Event:
-        """Every block is read, whatever becomes of it: the ones that follow build on it."""
+        """Process a complete header block. Even an unwanted block is decoded, to keep the HPACK table in sync."""
         ended = flags & END_STREAM != 0
         if stream_id > self.highest_inbound_stream_id:
             if not stream_id & 1:
@@ -311,7 +320,9 @@ class ServerConnection:
         return TrailersReceived(stream_id, headers)
 
     def _head_of(self, block: bytes) -> RequestHead | MalformedRequest:
-        """Clients of gRPC send the same head again and again, in the same few bytes; ours puts a request id behind."""
+        """Parse a request's header block, or return it from the cache. gRPC clients repeat identical blocks, except for
+        the request id that Anvil's client appends.
+        """
         decoder, heads = self._decoder, self._heads
         if self._heads_table != decoder.table_changes:
             heads.clear()
@@ -345,7 +356,7 @@ class ServerConnection:
             raise FrameError(ErrorCodes.COMPRESSION_ERROR, f"a header block cannot be read: {error}") from error
 
     def window_update(self, stream_id: int, increment: int) -> bool:
-        """False: it was wrong, and its stream has been reset."""
+        """Apply a WINDOW_UPDATE. Return False if it was invalid and the stream has been reset."""
         if not stream_id:
             if not increment:
                 raise FrameError(ErrorCodes.PROTOCOL_ERROR, "WINDOW_UPDATE by 0")
@@ -364,12 +375,15 @@ class ServerConnection:
         return True
 
     def check_not_idle(self, stream_id: int) -> None:
-        """A frame for a stream we do not hold: late for one that is gone, or an error (RFC 9113, 5.1)."""
+        """Raise `FrameError` if the stream was never opened.
+
+        Late frames for closed streams are tolerated (RFC 9113, 5.1).
+        """
         if stream_id % 2 == 0 or stream_id > self.highest_inbound_stream_id:
             raise FrameError(ErrorCodes.PROTOCOL_ERROR, f"a frame on stream {stream_id}, which was never opened")
 
     def data_begins(self, stream_id: int, length: int) -> bool:
-        """Accounts for a DATA frame of `length`. False: the stream takes no more; its bytes are to be dropped."""
+        """Charge a DATA frame to the receive windows. Return False if the stream rejects it and it must be dropped."""
         if not self._window.take(length):
             raise FrameError(ErrorCodes.FLOW_CONTROL_ERROR, "more DATA than the connection's window allows")
         if increment := self._window.give_back(length):
@@ -386,32 +400,32 @@ class ServerConnection:
         return True
 
     def data_ends(self, stream_id: int) -> None:
-        """The peer's END_STREAM."""
+        """Record that the peer has sent END_STREAM."""
         stream = self.streams[stream_id]
         stream.receiving = False
         if not stream.sending:
             del self.streams[stream_id]
 
     def consumed(self, stream_id: int, count: int) -> None:
-        """Gives `count` bytes of the stream's window back, when enough have come together."""
+        """Record that `count` body bytes were consumed, and send a WINDOW_UPDATE once enough have accumulated."""
         stream = self.streams.get(stream_id)
         if stream is not None and stream.receiving and (increment := stream.window.give_back(count)):
             self._output += frame(WINDOW_UPDATE, 0, stream_id, _number(increment))
 
     def widen(self, stream_id: int, window_bytes: int) -> None:
-        """Makes a stream's window so large: its body is being read."""
+        """Enlarge a stream's receive window to `window_bytes`, now that its body is being read."""
         stream = self.streams.get(stream_id)
         if stream is not None and stream.receiving and (increment := stream.window.widen(window_bytes)):
             self._output += frame(WINDOW_UPDATE, 0, stream_id, _number(increment))
 
     def unused_window(self, stream_id: int) -> int:
-        """How much the peer may still send on the stream; with 0 on the connection."""
+        """Return the remaining receive window of a stream, or of the connection if `stream_id` is 0."""
         return (self.streams[stream_id].window if stream_id else self._window).left_bytes
 
     # -- sending -------------------------------------------------------------------------------------------------
 
     def send_window(self, stream_id: int) -> int:
-        """How many bytes may be sent on the stream now."""
+        """Return the number of bytes that may be sent on the stream now."""
         stream = self.streams.get(stream_id)
         if stream is None:
             return 0
@@ -424,8 +438,10 @@ class ServerConnection:
         return stream
 
     def send_block(self, stream_id: int, headers: Sequence[tuple[bytes, bytes]] | bytes, *, end: bool) -> None:
-        """A head or trailers: HEADERS, and CONTINUATION where the peer's frame size asks for it. `headers` may be
-        encoded by `literals`."""
+        """Send headers or trailers, using CONTINUATION frames if they exceed the peer's frame size.
+
+        `headers` may be pre-encoded with `literals`.
+        """
         stream = self._sendable(stream_id)
         block = self._encoder.encode(headers)
         most = self.max_outbound_frame_size
@@ -441,7 +457,7 @@ class ServerConnection:
         self.send_block(stream_id, [(b":status", status)], end=False)
 
     def write_small(self, stream_id: int, data: bytes) -> bool:
-        """One DATA frame among what collects inside. False: the peer has no room for it now."""
+        """Append one DATA frame to the output buffer. Return False if it exceeds the send window or frame size."""
         stream = self._sendable(stream_id)
         size = len(data)
         if size > min(stream.outbound, self.outbound_flow_control_window, self.max_outbound_frame_size):
@@ -453,8 +469,11 @@ class ServerConnection:
         return True
 
     def frame_for(self, stream_id: int, size: int) -> bytes:
-        """The header of one DATA frame that the caller sends at once. b"": the peer has no room for such a frame, or
-        something has collected inside that goes first."""
+        """Reserve send window for one DATA frame and return its header.
+
+        The caller must send the frame immediately. Return b"" if the frame does not fit or buffered output must be sent
+        first.
+        """
         stream = self.streams[stream_id]
         if self._output or size > min(stream.outbound, self.outbound_flow_control_window, self.max_outbound_frame_size):
             return b""
@@ -463,7 +482,10 @@ class ServerConnection:
         return _frame_header(size >> 8, size & 0xFF, DATA, 0, stream_id)
 
     def write_reply(self, stream_id: int, headers: bytes, data: bytes, trailers: bytes) -> bool:
-        """As `write_small`, for all of a short reply, between two blocks of `literals`."""
+        """Append a complete short response to the output buffer, or return False if it does not fit.
+
+        `headers` and `trailers` must be encoded with `literals`.
+        """
         stream = self._sendable(stream_id)
         size = len(data)
         room = min(stream.outbound, self.outbound_flow_control_window)
@@ -482,8 +504,10 @@ class ServerConnection:
         return True
 
     def write_data(self, stream_id: int, data: memoryview, buffers: Buffers, *, end: bool, head: bytes = b"") -> None:
-        """Appends what has collected inside to `buffers`, then DATA frames: views and no copies. `data` fits into
-        `send_window`, with a short `head` that goes before it."""
+        """Append the buffered output to `buffers`, followed by DATA frames that reference `data` without copying it.
+
+        `head` is a short prefix for `data`. Together they must fit in `send_window`.
+        """
         stream = self._sendable(stream_id)
         if self._output:
             buffers.append(self.take_output())
@@ -515,7 +539,7 @@ class ServerConnection:
             del self.streams[stream_id]
 
     def reset(self, stream_id: int, code: int) -> None:
-        """RST_STREAM, unless the stream is closed already."""
+        """Send RST_STREAM unless the stream is already closed."""
         stream = self.streams.pop(stream_id, None)
         if stream is None:
             return
@@ -530,14 +554,17 @@ class ServerConnection:
 
 
 def _without_request_id(block: bytes) -> tuple[bytes, bytes]:
-    """A header block that ends in a request id as gRPC's core writes it, as literals: what is before it, and the id."""
+    """Split a trailing request id, encoded as a literal by gRPC core, from a header block.
+
+    Return the rest of the block and the id, which is empty if there is none.
+    """
     if block[-_ID_BYTES - len(_ID_FIELD) : -_ID_BYTES] == _ID_FIELD and _PLAIN(block, len(block) - _ID_BYTES):
         return block[: -_ID_BYTES - len(_ID_FIELD)], block[-_ID_BYTES:]
     return block, b""
 
 
 def _without_padding(flags: int, raw: bytes | memoryview) -> tuple[int, int]:
-    """Where the header block of a HEADERS frame begins and ends. Priorities are advice that nobody follows any more."""
+    """Return the start and end of the header block in a HEADERS frame, skipping padding and deprecated priority."""
     begin, end = HEADER_BYTES, len(raw)
     if flags & PADDED and begin < end:
         end -= raw[begin]

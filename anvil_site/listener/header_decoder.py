@@ -1,8 +1,8 @@
-"""HPACK decoding (RFC 7541) at a fraction of the time of `hpack`'s, whose tables and errors it uses. Pure.
+"""A fast HPACK decoder (RFC 7541) that reuses the tables and exceptions of `hpack`.
 
-A signed request carries a Huffman-coded Authorization header that is never the same twice; hpack walks it by nibbles,
-about 100 us, a third of what a small HTTP/2 request costs. Here a state machine takes whole bytes. hpack's own decoder
-is the oracle of the tests: same answer or both an error, for any input. Must not know what headers mean.
+Every signed request has a different Huffman-coded Authorization header. `hpack` decodes it nibble by nibble in about
+100 us, a third of the cost of a small HTTP/2 request. This decoder's state machine consumes whole bytes. The tests
+check that both decoders return the same result, or both fail, for any input.
 """
 
 from __future__ import annotations
@@ -12,27 +12,31 @@ from hpack.hpack import Decoder
 from hpack.huffman_constants import REQUEST_CODES, REQUEST_CODES_LENGTH
 
 ENTRY_OVERHEAD_BYTES = 32
-"""What the RFC counts for an entry besides name and value."""
+"""The size that RFC 7541 adds to the name and value of each entry."""
 _EOS = 256
 _LONGEST_INTEGER_SHIFT = 21
-"""Integers of more than five octets mean nothing here: no header is that long."""
+"""The shift that limits an encoded integer to five octets, which is enough for any header."""
 
 _Row = list[tuple[int, bytes] | None]
 
 
 class OverlongInteger(HPACKDecodingError):
-    """Allowed by the RFC in zero-padded form, used by nobody, and a way to keep a decoder busy."""
+    """An encoded integer exceeds five octets.
+
+    The RFC allows such zero padding, but clients do not use it and it could be abused to waste CPU time.
+    """
 
 
 class _Huffman:
-    """States are the inner nodes of the code's tree; a row says, for each byte, the next state and what is emitted.
+    """A table-driven Huffman decoder whose states are the inner nodes of the code tree.
 
-    Rows are built when first used: there are 256 states and a client meets a few dozen.
+    A state's row maps each input byte to the next state and the output. Rows are built lazily, because a client uses
+    only a few dozen of the 256 states.
     """
 
     def __init__(self) -> None:
         self._children: list[list[int]] = [[0, 0]]
-        """Of each inner node: > 0 another inner node, < 0 the symbol -value-1."""
+        """The children of each inner node. A positive value is an inner node; a negative one is the symbol -value-1."""
         for symbol, (code, length) in enumerate(zip(REQUEST_CODES, REQUEST_CODES_LENGTH, strict=True)):
             node = 0
             for bit in range(length - 1, 0, -1):
@@ -82,7 +86,7 @@ _huffman_decode = _Huffman().decode
 
 
 def _integer(data: bytes, position: int, mask: int) -> tuple[int, int]:
-    """An integer whose prefix is `mask` of the byte at `position`; and where the next thing begins."""
+    """Decode the integer at `position`, whose prefix bits are `mask`. Return its value and the next position."""
     value = data[position] & mask
     position += 1
     if value < mask:
@@ -107,10 +111,10 @@ def _string(data: bytes, position: int) -> tuple[bytes, int]:
 
 
 class HeaderDecoder(Decoder):
-    """Like `hpack.Decoder`, but returns plain pairs of bytes."""
+    """A replacement for `hpack.Decoder` that returns headers as plain pairs of bytes."""
 
     table_changes = 0
-    """While this stays the same, so do the headers that a block of bytes stands for."""
+    """The number of changes to the dynamic table. While it is constant, a block always decodes to the same headers."""
     list_bytes = 0
     """The size of the last decoded header list, as SETTINGS_MAX_HEADER_LIST_SIZE counts it."""
 

@@ -1,6 +1,6 @@
-"""HTTP/1.1 on one connection: uvicorn's httptools protocol with bounds on heads, time and unread bodies.
+"""Extends uvicorn's httptools HTTP/1.1 protocol with timeouts and with limits on headers and unread bodies.
 
-Knows llhttp's quirks (an `Upgrade` header makes it skip the body). Must not know HTTP/2, gRPC or what is served.
+It also works around llhttp's quirks, such as skipping the body of a request with an `Upgrade` header.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ logger = logging.getLogger(__name__)
 
 
 _HEEDED = frozenset((b"host", b"content-length", b"expect", b"transfer-encoding"))
-"""Headers that the listener itself goes by."""
+"""The headers that the listener itself interprets."""
 RAW_BODY_BYTES = 64 * 1024
-"""From here on the rest of a body goes past the parser."""
+"""The remaining body size at or above which the body bypasses the parser."""
 _REASONS = {408: "timeout", 414: "too-large", 431: "too-large"}
 
 
 class _Refusal(Exception):
-    """Leaves the parser from inside a callback: the request will be answered with `status` and nothing else."""
+    """An error that aborts parsing from within a callback and rejects the request with `status`."""
 
     def __init__(self, status: int, message: str) -> None:
         super().__init__(message)
@@ -42,7 +42,11 @@ class _Refusal(Exception):
 
 
 class Http1Protocol(HttpToolsProtocol):
-    """The states of a connection: idle, in a head (`_head_since`), in a request, lingering (`_linger_until`), deaf."""
+    """The protocol for one HTTP/1.1 connection.
+
+    A connection is idle, reading headers (`_head_since`), serving a request, lingering (`_linger_until`) or ignoring
+    all input (`_deaf`).
+    """
 
     cycle: Http1Cycle | None  # type: ignore[assignment]
 
@@ -58,9 +62,10 @@ class Http1Protocol(HttpToolsProtocol):
         refusal: Any = None,
         upgrade: Upgrade | None = None,
     ) -> None:
-        """`refusal`: answers in the application's place, once; this connection is one too many.
+        """Create the protocol for a new connection.
 
-        `upgrade`: is asked about each request with an `Upgrade` header, and may take the connection over.
+        `refusal` is given if the connection exceeds the limit, and serves one request instead of the application.
+        `upgrade` is called for each request with an `Upgrade` header, and may take over the connection.
         """
         super().__init__(config, server_state, app_state, _loop)
         self.limits = limits
@@ -82,7 +87,7 @@ class Http1Protocol(HttpToolsProtocol):
         """Bytes of chunk extensions and trailers received since the last byte of the body."""
         self._most_headers, self._most_head_bytes = limits.header_count, limits.header_bytes
         self._body_length = self._body_bytes = 0
-        """What was announced of a body, and what came of it."""
+        """The declared length of the body, and the number of bytes received so far."""
         self._raw_body_left = 0
         self._linger_bytes = 0
         self._linger_until: float | None = None
@@ -129,7 +134,7 @@ class Http1Protocol(HttpToolsProtocol):
         self.loop.call_later(self.limits.half_close_seconds, self._check_client)
 
     def shutdown(self) -> None:
-        """uvicorn's graceful stop. The next reply says that the connection closes; without one it does so soon."""
+        """Begin a graceful shutdown. The next response has `Connection: close`, and an idle connection closes soon."""
         self._draining = True
         if self._idle:
             self._close_soon()
@@ -152,7 +157,7 @@ class Http1Protocol(HttpToolsProtocol):
         super().resume_writing()
 
     def _tick(self) -> None:
-        """Looks at the clocks. Silence counts only where it is the client's turn to do something."""
+        """Enforce the timeouts. Inactivity counts only while the server is waiting for the client."""
         now = self.loop.time()
         limits = self.limits
         self._tick_timer = self.loop.call_at(limits.next_tick(now), self._tick)
@@ -188,7 +193,7 @@ class Http1Protocol(HttpToolsProtocol):
             self._drop(len(data))
 
     def _feed(self, data: bytes) -> bytes:
-        """Parses; returns what the parser left over, which is something only behind an `Upgrade`."""
+        """Parse `data` and return the unparsed remainder, which is empty except after an `Upgrade` request."""
         in_head = self._head_since is not None
         cycle, body_bytes = self.cycle, self._body_bytes
         try:
@@ -223,7 +228,7 @@ class Http1Protocol(HttpToolsProtocol):
             raise _Refusal(431, f"Trailers and chunk extensions may have at most {self._most_head_bytes} bytes.")
 
     def _hand_over(self, successor: Successor, received: bytes) -> None:
-        """The connection speaks another protocol from here on."""
+        """Send the 101 response and transfer the connection to the upgraded protocol."""
         self._census.left("http1")
         if self._tick_timer is not None:
             self._tick_timer.cancel()
@@ -234,7 +239,7 @@ class Http1Protocol(HttpToolsProtocol):
             successor.shutdown()
 
     def _after_upgrade(self) -> None:
-        """`Upgrade` is not served and so, by RFC 9110 7.8, ignored; but llhttp stops there and has skipped the body."""
+        """Ignore an unsupported `Upgrade` (RFC 9110, 7.8), and arrange to read the body that llhttp skipped."""
         self.parser = httptools.HttpRequestParser(self)
         length = next((value for name, value in self.headers if name == b"content-length"), b"0")
         if self._chunked or not length.isdigit():
@@ -245,13 +250,13 @@ class Http1Protocol(HttpToolsProtocol):
             self._finish_body()
 
     def _take_body(self) -> None:
-        """The rest of a long body needs no parser, which would copy every byte of it."""
+        """Bypass the parser for the rest of a large body, because it would copy every byte."""
         if not self._chunked:
             self.parser = httptools.HttpRequestParser(self)
             self._raw_body_left = self._body_length - self._body_bytes
 
     def _feed_raw_body(self, data: bytes) -> bytes:
-        """Passes on what belongs to the body that llhttp does not read; returns the rest."""
+        """Deliver body bytes that bypass the parser, and return any data that follows the body."""
         piece, rest = data[: self._raw_body_left], data[self._raw_body_left :]
         self._raw_body_left -= len(piece)
         self.on_body(piece)
@@ -260,7 +265,7 @@ class Http1Protocol(HttpToolsProtocol):
         return rest
 
     def _refuse(self, status: int, message: str) -> None:
-        """Answers by ourselves and closes, unless a reply is on its way: then it closes behind that."""
+        """Send an error response and close the connection. If a response is in progress, close after it instead."""
         self._census.refused(_REASONS.get(status, "malformed"))
         self._deaf = True
         self._head_since = None
@@ -281,7 +286,7 @@ class Http1Protocol(HttpToolsProtocol):
         self._begin_linger(closing=True)
 
     def _drop(self, count: int) -> None:
-        """Counts input that nobody wants; past the bound the connection ends."""
+        """Count discarded input, and close a lingering connection once it exceeds the limit."""
         self._linger_bytes -= count
         if self._linger_bytes < 0 and self._linger_until is not None:
             self._deaf = True
@@ -445,7 +450,10 @@ class Http1Protocol(HttpToolsProtocol):
             self._close_soon()
 
     def _begin_linger(self, *, closing: bool) -> None:
-        """Reads and drops a bounded rest of the request: closing with unread bytes would reset the reply away."""
+        """Read and discard a bounded amount of the remaining request.
+
+        Closing with unread input would cause a TCP reset, and the client could lose the response.
+        """
         self._linger_bytes = self.limits.linger_bytes
         self._linger_until = self.loop.time() + self.limits.linger_seconds
         self.flow.resume_reading()

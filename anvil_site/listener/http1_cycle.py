@@ -1,10 +1,8 @@
-"""One HTTP/1.1 request and its reply, as ASGI `receive` and `send`.
+"""Implements ASGI `receive` and `send` for one HTTP/1.1 request. `http1.py` supplies the parsed input.
 
-uvicorn's `RequestResponseCycle` with three things changed: the head leaves together with the first piece of the body
-(one segment for a small reply), body bytes are handed over without a second copy, and `send` after the client has
-gone raises, so that an application does not read a large object to its end for nobody.
-
-Must not know the parser or timers: `http1.py` feeds it.
+It differs from uvicorn's `RequestResponseCycle` in three ways. Headers are sent with the first body chunk, so a small
+response takes one TCP segment. Body bytes are passed on without a second copy. `send` raises after the client
+disconnects, so the application stops reading a large object.
 """
 
 from __future__ import annotations
@@ -23,26 +21,29 @@ from anvil_site.listener.errors import ClientGone
 logger = logging.getLogger(__name__)
 
 PIECE_OVERHEAD_BYTES = 64
-"""Charged for each buffered piece on top of its bytes: a body of tiny chunks must not cost unbounded memory."""
+"""The overhead charged for each buffered piece, so that a body of tiny chunks cannot use unbounded memory."""
 JOIN_BYTES = 32 * 1024
-"""Up to this size head and body are copied into one buffer; above, the copy costs more than a second buffer."""
+"""The maximum size at which headers and body are joined into one buffer. Above it, separate buffers are cheaper."""
 
 
 @lru_cache(maxsize=1024)
 def _line(name: bytes) -> tuple[bytes, bytes]:
-    """A header's line up to its value; and the name where it says how long the reply or the connection is, else b""."""
+    """Return a header's `name: ` prefix, and its lower-case name if it affects framing or keep-alive, else b""."""
     name = name.lower()
     return name + b": ", name if name in (b"content-length", b"transfer-encoding", b"connection") else b""
 
 
 class Http1Cycle(RequestResponseCycle):
-    """`buffered_bytes` and `awaiting_since` are read by the protocol for back-pressure and stall detection."""
+    """One HTTP/1.1 request and its response.
+
+    The protocol reads `buffered_bytes` for backpressure and `awaiting_since` for stall detection.
+    """
 
     def __init__(self, **arguments: Any) -> None:
         super().__init__(**arguments)
         self.buffered_bytes = 0
         self.asked = False
-        """Whether the application wants the body at all."""
+        """Whether the application has started to read the body."""
         self.awaiting_since: float | None = None
         self._pieces: list[bytes] = []
         self._end_delivered = False
@@ -85,7 +86,7 @@ class Http1Cycle(RequestResponseCycle):
         return {"type": "http.request", "body": body, "more_body": self.more_body}
 
     def discard(self) -> None:
-        """Nobody will read what is left of the body."""
+        """Discard the buffered request body."""
         self._pieces.clear()
         self.buffered_bytes = 0
 
@@ -123,7 +124,7 @@ class Http1Cycle(RequestResponseCycle):
 
     @property
     def _client_gone(self) -> bool:
-        """`disconnected` comes a moment after the transport has found out."""
+        """Whether the client has disconnected. The transport detects this slightly before `disconnected` is set."""
         return self.disconnected or (self.transport.is_closing() and not self.response_complete)
 
     async def _fail(self) -> None:
@@ -154,7 +155,7 @@ class Http1Cycle(RequestResponseCycle):
             self._body(body.get("body", b""), body.get("more_body", False))
 
     def _start(self, message: dict[str, Any]) -> None:
-        """Builds the head and keeps it back for the first piece of the body."""
+        """Build the status line and headers, and buffer them until the first body chunk."""
         status = message["status"]
         self._without_body = self.scope["method"] == "HEAD" or status in (204, 304)
         if self.waiting_for_100_continue and self.more_body:

@@ -1,7 +1,7 @@
-"""HTTP/2 on one connection: frames in, streams to their handlers, bounds on what the peer may cost us.
+"""The asyncio protocol for an HTTP/2 connection, which dispatches streams to handlers and enforces resource limits.
 
-Joins the parts: `frames.py` cuts, `h2_connection.py` keeps the protocol's state, `streams.py` are the requests,
-`outlet.py` writes. Must not know what ASGI or gRPC messages look like.
+`frames.py` splits the input, `h2_connection.py` tracks the protocol state, `streams.py` represents requests, and
+`outlet.py` writes the output.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ _ALIVE_PING = b"alive? \n"
 
 
 class StreamHandler(Protocol):
-    """Takes streams of one content type away from the ASGI application (gRPC)."""
+    """A handler that serves certain streams, such as gRPC calls, instead of the ASGI application."""
 
     def wants(self, stream: Stream) -> bool: ...
 
@@ -80,7 +80,11 @@ class Http2Protocol(asyncio.Protocol):
         handler: StreamHandler | None = None,
         refusal: AsgiApp | None = None,
     ) -> None:
-        """`refusal`: answers in the application's place; this connection is one too many and asked to go."""
+        """Create the protocol for a new connection.
+
+        `refusal` is given if the connection exceeds the limit. It replaces the application, and the client is sent
+        GOAWAY.
+        """
         if not config.loaded:
             config.load()
         self.limits = limits
@@ -101,7 +105,7 @@ class Http2Protocol(asyncio.Protocol):
         self._transport: asyncio.Transport
         self.limit_settled = limits.settled_streams >= limits.max_streams
         self._busiest = 0
-        """The most streams that were open at a time since the last look."""
+        """The peak number of concurrent streams since the last check."""
         self._lasting_streams = 0
         self._only_calls = True
         self._draining = False
@@ -115,12 +119,12 @@ class Http2Protocol(asyncio.Protocol):
         self._pinged_at: float | None = None
         self._tick_timer: asyncio.TimerHandle | None = None
         self._owed_frame = -1
-        """The frame of which the rest is owed, by its number, and since when."""
+        """The sequence number of the partly received frame. `_owed_since` is the time at which it began."""
         self._owed_since = now
 
     @property
     def client_address(self) -> str:
-        """Of the other end; "" where it has none."""
+        """The client's IP address, or "" if it has none."""
         return self._client[0] if self._client else ""
 
     # -- connection ----------------------------------------------------------------------------------------------
@@ -142,7 +146,7 @@ class Http2Protocol(asyncio.Protocol):
             self.loop.call_later(self.limits.settling_seconds, self._settle_limit)
 
     def _settle_limit(self) -> None:
-        """Advertises `settled_streams` if the connection has been quiet, else looks again later."""
+        """Advertise `settled_streams` as the stream limit if the connection has been quiet, or check again later."""
         busiest, self._busiest = self._busiest, len(self._streams)
         if self._broken or self._draining:
             return
@@ -158,16 +162,21 @@ class Http2Protocol(asyncio.Protocol):
         self.outlet.touch()
 
     def allow_another(self) -> None:
-        """One that lasts must not take the place of the others: gRPC's clients would wait for it, for ever.
+        """Raise the advertised stream limit by one to compensate for a long-lived stream.
 
-        The limit is never lowered again: under load that fails requests."""
+        gRPC clients would otherwise wait forever for its slot. The limit is never lowered again, because that fails
+        requests under load.
+        """
         self._lasting_streams += 1
         if self.limit_settled and self.limits.settled_streams + self._lasting_streams <= self.limits.max_streams:
             self._advertise_limit()
 
     def expect_uploads(self) -> None:
-        """Saves each a round trip for its window. Only among gRPC's calls, whose bodies are asked for at once anyway:
-        other requests may wait for their turn, and must hold little meanwhile."""
+        """Raise the initial stream window, which saves each upload a round trip.
+
+        This applies only to connections that carry nothing but gRPC calls, whose bodies are read immediately. Other
+        requests may be queued, and must use little memory while they wait.
+        """
         if self._only_calls:
             self.connection.advertise_window(self.limits.stream_window_bytes)
             self.outlet.touch()
@@ -189,7 +198,7 @@ class Http2Protocol(asyncio.Protocol):
         self.outlet.resume()
 
     def shutdown(self) -> None:
-        """uvicorn's graceful stop: requests that are here or on their way are served, then the connection closes."""
+        """Begin a graceful shutdown: serve the requests in progress or in transit, then close the connection."""
         if self._draining or self._broken:
             return
         self._draining = True
@@ -217,8 +226,10 @@ class Http2Protocol(asyncio.Protocol):
         self._hang_up()
 
     def _hang_up(self) -> None:
-        """Ends our side and reads on for a moment, unheeding: closing with unread input would reset away what we have
-        sent and the peer has not read yet."""
+        """Half-close the connection, and discard input for a moment before closing it.
+
+        Closing with unread input would cause a TCP reset, and the peer could lose data that it has not read yet.
+        """
         self._broken = True
         self.outlet.flush()
         if self._transport.can_write_eof():
@@ -337,7 +348,7 @@ class Http2Protocol(asyncio.Protocol):
             self._close_if_finished()
 
     def _trailers(self, event: TrailersReceived) -> None:
-        """Nothing we serve has request trailers (aws-chunked ones are part of the body): checked and dropped."""
+        """Validate and discard request trailers. No API uses them, as aws-chunked trailers are part of the body."""
         stream = self._streams.get(event.stream_id)
         if stream is None:
             return
@@ -421,7 +432,7 @@ class Http2Protocol(asyncio.Protocol):
         return self._app
 
     def reset(self, stream: Stream, code: int) -> None:
-        """Resets the stream and forgets what it still wanted to send."""
+        """Reset the stream and discard its unsent output."""
         self.outlet.forget(stream)
         if not self._broken:
             self.connection.reset(stream.id, code)
@@ -429,14 +440,17 @@ class Http2Protocol(asyncio.Protocol):
         stream.lost()
 
     def reply_leaves(self) -> None:
-        """At once, unless those of other streams may soon join it."""
+        """Flush a response immediately, or schedule the flush if other streams may add output to it."""
         if len(self._streams) > 1:
             self.outlet.touch()
         else:
             self.outlet.flush()
 
     def settle(self, stream: Stream) -> None:
-        """Frees the stream's place once nobody needs it: until then it counts, however it ended (rapid reset)."""
+        """Release the stream's slot if the stream is finished.
+
+        Until then even a reset stream counts against the limit, which defends against rapid reset.
+        """
         if stream.over and self._streams.pop(stream.id, None) is not None:
             self._state.total_requests += 1
             self._census.streams -= 1
@@ -446,7 +460,7 @@ class Http2Protocol(asyncio.Protocol):
     # -- clocks --------------------------------------------------------------------------------------------------
 
     def _tick(self) -> None:
-        """Looks at the clocks. Silence counts only where it is the peer's turn to do something."""
+        """Enforce the timeouts. Inactivity counts only while the server is waiting for the peer."""
         now, limits = self.now(), self.limits
         self._tick_timer = self.loop.call_at(limits.next_tick(now), self._tick)
         unsent_bytes = self._transport.get_write_buffer_size()

@@ -1,7 +1,6 @@
-"""What an HTTP/2 peer sends: the unread body of a stream, and the windows that bound it. Pure: no waiting.
+"""The receive buffers and flow-control windows of HTTP/2 streams.
 
-An inbox keeps views of what the socket delivered instead of copies, except where a small piece would keep a large read
-alive.
+A buffer holds views of the socket's data instead of copies, unless a small piece would keep a large read in memory.
 """
 
 from __future__ import annotations
@@ -10,19 +9,22 @@ from typing import Final
 
 SMALL_BYTES = 4096
 PINNED_RATIO = 4
-"""A view may keep at most this many times its own size in memory."""
+"""The maximum ratio of the memory that a view retains to its own size."""
 SMALLEST_UPDATE_BYTES: Final = 1024
-"""Worth a frame where the window is used up."""
+"""The amount of consumed data above which an exhausted window is worth a WINDOW_UPDATE."""
 
 
 def may_be_kept(piece: memoryview) -> bool:
-    """Whether a view may stay instead of a copy of its bytes."""
+    """Return whether a view is large enough to retain instead of copying it."""
     size = len(piece)
     return size >= SMALL_BYTES and size * PINNED_RATIO >= len(piece.obj)  # type: ignore[arg-type]
 
 
 class Inbox:
-    """Bytes in order; its memory is at most about `PINNED_RATIO` times `size`, however the peer cuts its frames."""
+    """A buffer for a stream's unread body.
+
+    It uses at most about `PINNED_RATIO` times `size` in memory, regardless of the peer's frame sizes.
+    """
 
     __slots__ = ("_pieces", "size")
 
@@ -41,22 +43,22 @@ class Inbox:
             self._pieces.append(bytearray(piece))
 
     def take(self) -> list[memoryview | bytearray]:
-        """Everything there is."""
+        """Remove and return all buffered pieces."""
         pieces, self._pieces, self.size = self._pieces, [], 0
         return pieces
 
     def clear(self) -> int:
-        """Drops everything; returns how many bytes that were."""
+        """Discard the buffered data and return its size in bytes."""
         size, self.size = self.size, 0
         self._pieces.clear()
         return size
 
 
 class StreamWindow:
-    """The window that we give a peer, of a stream or of the connection (RFC 9113, 5.2).
+    """The receive window of a stream or connection (RFC 9113, 5.2).
 
-    What was consumed is given back when a quarter of the window is left, in one frame instead of many: each wakes the
-    peer, which costs both more than to read some data.
+    Consumed bytes are returned in a single update once only a quarter of the window remains. Each update wakes the
+    peer, which costs both sides more than reading some data.
     """
 
     __slots__ = ("_consumed_bytes", "_most_bytes", "left_bytes")
@@ -67,12 +69,12 @@ class StreamWindow:
         self.left_bytes = most_bytes
 
     def take(self, count: int) -> bool:
-        """The peer has sent so much. False where that was too much."""
+        """Deduct `count` received bytes, and return False if they exceed the window."""
         self.left_bytes -= count
         return self.left_bytes >= 0
 
     def give_back(self, count: int) -> int:
-        """So much was consumed. By how many bytes to update the window now, or 0."""
+        """Record `count` consumed bytes, and return the window increment to send now, or 0."""
         self._consumed_bytes += count
         consumed, most = self._consumed_bytes, self._most_bytes
         if self.left_bytes:
@@ -86,7 +88,7 @@ class StreamWindow:
         return increment
 
     def widen(self, most_bytes: int) -> int:
-        """By how many bytes to update the window so that it has `most_bytes` from now on, or 0. Never narrows it."""
+        """Enlarge the window to `most_bytes` and return the increment to send. The window never shrinks."""
         increment = max(0, most_bytes - self._most_bytes)
         self.grow(increment)
         return increment

@@ -1,7 +1,4 @@
-"""Every bound of the listener, with its reason, and the token bucket that meters floods. Pure.
-
-Must not know sockets, protocols or the clock: callers pass the time in.
-"""
+"""The listener's limits and timeouts, and the token bucket used for flood protection."""
 
 from __future__ import annotations
 
@@ -13,98 +10,119 @@ MIB = 1024 * KIB
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """The bounds of one listener. The defaults suit a node on a data-centre network behind a proxy or not."""
+    """The limits of one listener. The defaults suit a data-center network, with or without a proxy."""
 
     # Every connection
     max_connections: int = 8192
-    """Connections of one worker. Further ones are told so and closed."""
+    """The maximum number of connections per worker. Further connections receive an error and are closed."""
     max_refused: int = 128
-    """Connections beyond that which are answered and not just dropped."""
+    """The maximum number of excess connections that receive an error response instead of being dropped."""
     refused_seconds: float = 5.0
-    """How long such a one may take for its request."""
+    """The time that an excess connection has to send its request."""
     first_bytes_seconds: float = 60.0
-    """From accepting to knowing the protocol; pools of clients connect ahead of their first request."""
+    """The timeout from accepting a connection to detecting its protocol.
+
+    Client pools may connect long before their first request.
+    """
     idle_seconds: float = 180.0
-    """A connection without a request in progress is closed after this. Above the pools of Caddy (120 s), Go (90 s)
-    and nginx (60 s), so that the proxy closes first and never sends into a connection that we are closing."""
+    """The timeout for a connection with no request in progress.
+
+    It exceeds the idle timeouts of Caddy (120 s), Go (90 s) and nginx (60 s), so the proxy closes first and never sends
+    a request on a closing connection.
+    """
     stall_seconds: float = 60.0
-    """Nothing of a reply moved although it was the peer's turn."""
+    """The timeout for a client that stops reading its response."""
     body_stall_seconds: float = 120.0
-    """Nothing of a body came although an application waited for it. Longer than applications wait that can answer
-    with a reason of their own."""
+    """The timeout for a client that stops sending a body that the application is waiting for.
+
+    It exceeds the applications' own timeouts, so that they can respond with a specific error first.
+    """
     header_bytes: int = 64 * KIB
-    """Request line and headers together, as received; S3 allows 8 KiB of headers, proxies add some."""
+    """The maximum combined size of the request line and headers. S3 allows 8 KiB of headers, and proxies add more."""
     header_count: int = 256
     write_buffer_bytes: int = 256 * KIB
-    """Reply bytes waiting in user space for one socket before applications are made to wait. Larger buys nothing
-    and puts small replies behind more bytes of large ones."""
+    """The amount of response data buffered in user space per socket before applications must wait.
+
+    A larger buffer gains nothing and delays small responses behind large ones.
+    """
 
     # HTTP/1.1
     header_seconds: float = 20.0
-    """From the first byte of a request to the end of its headers (slow loris)."""
+    """The timeout from a request's first byte to the end of its headers, which defends against Slowloris."""
     request_buffer_bytes: int = 1 * MIB
-    """Body bytes read ahead of the application; then the socket is not read."""
+    """The maximum amount of body data read ahead of the application before reading from the socket pauses."""
     unasked_bytes: int = 68 * KIB
-    """The same while the application has not asked for any, on either protocol: a request that waits for its turn
-    holds no more than this (on HTTP/1.1, and one read of the socket). A body of 64 KiB and what describes it come at
-    once. A gRPC client that has sent a larger one with success gets `stream_window_bytes` from then on."""
+    """The read-ahead limit, for both protocols, until the application starts to read the body.
+
+    It bounds the memory of a queued request, apart from one socket read on HTTP/1.1, and fits a 64 KiB body with its
+    metadata. A gRPC client that has successfully sent a larger body gets `stream_window_bytes` from then on.
+    """
     linger_bytes: int = 2 * MIB
-    """After an answer that came before the whole body: so much of the rest is read and dropped, so that the client
-    gets to see the answer instead of a reset."""
+    """The maximum amount of body data discarded after an early response, so that the client receives the response
+    instead of a reset.
+    """
     linger_seconds: float = 2.0
     half_close_seconds: float = 1.0
     """How often to check that a client which has closed its sending side is still waiting for the response."""
 
     last_request_seconds: float = 1.0
-    """Graceful shutdown: how long an idle connection stays open. A client that uses it all the time has its next
-    request on the way already."""
+    """The time for which an idle connection stays open during a graceful shutdown, because a busy client's next request
+    may already be in transit.
+    """
 
     # HTTP/2
     max_streams: int = 128
-    """Open streams of one connection; further ones are refused, one by one. Advertised at first."""
+    """The maximum number of open streams per connection, as initially advertised. Each further stream is refused."""
     settled_streams: int = 128
-    """Advertised, if less than `max_streams`, once the connection has been quiet. With several workers 16: a proxy
-    opens another connection only when one is full, and only connections spread over workers. Not from the start and
-    never under load: Go's transport, and so Caddy, then fails uploads that it has already given to the connection
-    (measured: up to 14 of 32 at once, "cannot rewind body"). `max_streams` is what is enforced all along."""
+    """The stream limit to advertise once the connection has been quiet, if it is below `max_streams`.
+
+    It is 16 with several workers, because load is spread by connection and a proxy opens a new connection only when one
+    is full. It is never advertised initially or under load: Go's transport, and therefore Caddy, would fail uploads
+    already assigned to the connection with "cannot rewind body" (measured: up to 14 of 32). The enforced limit is
+    always `max_streams`.
+    """
     settling_seconds: float = 1.0
-    """Quiet: for so long at most half of `settled_streams` were open at a time."""
+    """The time for which at most half of `settled_streams` must be open for the connection to count as quiet."""
     stream_window_bytes: int = 1 * MIB + 64 * KIB
-    """Unread request body of one stream whose application is reading; it sizes what is on the wire. A message of the
-    native API with all the data that it may have comes at once."""
+    """The receive window of a stream whose body is being read, which bounds the data in transit.
+
+    It fits a native API message with the maximum amount of data.
+    """
     max_frame_bytes: int = 256 * KIB
     max_continuations: int = 16
     quantum_bytes: int = 256 * KIB
-    """Written of one stream before the next one has its turn."""
+    """The amount of data written for one stream before the next stream has its turn."""
     ping_seconds: float = 30.0
-    """A silent HTTP/2 peer with requests in progress is asked for a sign of life after this."""
+    """The time after which a silent HTTP/2 peer with requests in progress is sent a PING."""
     drain_ping_seconds: float = 2.0
-    """Graceful shutdown: how long the first GOAWAY may travel before the final one follows without an answer."""
+    """The time for which a graceful shutdown waits for its PING to be acknowledged before the final GOAWAY."""
     crossing_seconds: float = 0.2
-    """And after the answer: a client that multiplexes may have given a request to the connection before it read the
-    GOAWAY and send it after its answer to the PING. Refused, an upload through Go's transport, and so Caddy, is lost:
-    "cannot rewind body"."""
+    """The delay between the acknowledgement of the shutdown PING and the final GOAWAY.
+
+    A client may assign a request to the connection before reading the first GOAWAY, and send it after the
+    acknowledgement. Refusing such an upload fails it in Go's transport, and therefore Caddy, with "cannot rewind body".
+    """
 
     # Floods: tokens of a bucket, and how many come back per second
     control_burst: int = 1000
     control_per_second: float = 200.0
-    """SETTINGS, PING, PRIORITY, unknown and empty DATA frames, frames for streams that are gone."""
+    """The allowed rate of SETTINGS, PING, PRIORITY, unknown frames, empty DATA and frames for closed streams."""
     window_update_burst: int = 10_000
     window_update_per_second: float = 1000.0
-    """Beyond one for each KiB that was sent."""
+    """The allowed rate of WINDOW_UPDATE frames, in addition to one for each KiB sent."""
     reset_burst: int = 1000
     reset_per_second: float = 100.0
-    """Streams the peer opened and then cancelled, broke or opened beyond the limit (rapid reset)."""
+    """The allowed rate of streams that are cancelled, malformed or over the limit (rapid reset)."""
 
     # gRPC
     grpc_message_bytes: int = 16 * MIB
-    """One message, either way; the native API carries objects in streams of far smaller ones."""
+    """The maximum size of a gRPC message in either direction. The native API streams objects in far smaller ones."""
     grpc_calls: int = 256
-    """Calls in progress in one worker; further ones get RESOURCE_EXHAUSTED."""
+    """The maximum number of in-flight calls per worker. Further calls fail with RESOURCE_EXHAUSTED."""
     grpc_watches: int = 1024
-    """The same of calls that last for as long as their callers like."""
+    """The maximum number of open watches per worker, which are counted separately from other calls."""
     grpc_partial_bytes: int = 32 * MIB
-    """Messages of which the end is still missing, of all calls together."""
+    """The maximum total size of partly received messages across all calls."""
 
     @property
     def header_block_bytes(self) -> int:
@@ -116,14 +134,17 @@ class Limits:
         return 4 * self.header_bytes
 
     def tick_seconds(self) -> float:
-        """How often a connection looks at its clocks: fine enough that no limit is overrun by more than half."""
+        """Return the interval between timeout checks, chosen so that no timeout is overrun by more than half."""
         shortest = min(
             self.idle_seconds, self.stall_seconds, self.body_stall_seconds, self.header_seconds, self.ping_seconds
         )
         return max(0.02, min(5.0, shortest / 2))
 
     def next_tick(self, now_seconds: float) -> float:
-        """When a connection looks next. Many look at the same moment, so that an idle process with thousands sleeps."""
+        """Return the time of a connection's next timeout check.
+
+        Checks are aligned so that an idle process with thousands of connections rarely wakes up.
+        """
         tick = self.tick_seconds()
         due, together = now_seconds + tick, tick / _TICKS_APART
         return due - due % together
@@ -133,7 +154,10 @@ _TICKS_APART = 10
 
 
 class TokenBucket:
-    """`burst` tokens at first, `per_second` coming back; `spend` says whether there was one left."""
+    """A token bucket that starts with `burst` tokens and refills at `per_second`.
+
+    `spend` returns whether enough tokens were available.
+    """
 
     __slots__ = ("_burst", "_per_second", "_tokens", "_updated_seconds")
 
@@ -152,13 +176,13 @@ class TokenBucket:
         return self._tokens >= 0.0
 
     def earn(self, count: float) -> None:
-        """Gives tokens for useful work, beyond `burst` too."""
+        """Add tokens as credit for useful work, even beyond `burst`."""
         self._tokens += count
 
 
 _DEFAULTS = Limits()
 RESERVED_DESCRIPTORS = 1024
-"""Open files of a process that are not connections: shards, databases, logs."""
+"""The number of file descriptors per process that are reserved for shards, databases and logs."""
 
 
 def limits_for(
@@ -171,7 +195,7 @@ def limits_for(
     watches: int = _DEFAULTS.grpc_watches,
     descriptors: int | None = None,
 ) -> Limits:
-    """The bounds of a listener that shares its port with so many workers, in a process of so many `descriptors`."""
+    """Return the limits for a port shared by `workers` processes, each limited to `descriptors` open files."""
     if descriptors is not None:
         connections = max(16, min(connections, descriptors - RESERVED_DESCRIPTORS, descriptors // 2))
     return Limits(

@@ -1,8 +1,7 @@
-"""An HPACK encoder that never indexes and never compresses (RFC 7541). Pure.
+"""An HPACK encoder (RFC 7541) that uses neither the dynamic table nor Huffman coding.
 
-Reply headers are few, short and mostly unique (ETag, request id, date). hpack's own encoder spends ~5 us on each of
-them with Huffman coding and a linear search of its table; this one spends well under 1 us and sends ~150 bytes more.
-Must not know what the headers mean.
+Response headers are few, short and mostly unique (ETag, request id, date). The encoder of `hpack` spends about 5 us per
+header on Huffman coding and a linear table search. This one takes well under 1 us, and sends about 150 more bytes.
 """
 
 from __future__ import annotations
@@ -14,16 +13,16 @@ from typing import Final
 from hpack.table import HeaderTable
 
 _NO_TABLE = b"\x20"
-"""Dynamic table size update to 0, due in the first block (RFC 7541, 4.2)."""
+"""The dynamic table size update to 0 that begins the first header block (RFC 7541, 4.2)."""
 
 
 _SHORT: Final = [bytes((count,)) for count in range(0x7F)]
 _USUAL: Final = ((b"content-type", b"application/grpc"), (b"grpc-status", b"0"))
-"""Fields of nearly every reply that are in no table."""
+"""Common response fields that are not in the static table, and are encoded in advance."""
 
 
 def _length(count: int) -> bytes:
-    """An integer with a 7-bit prefix and no Huffman bit."""
+    """Encode a string length as an integer with a 7-bit prefix and the Huffman bit cleared."""
     if count < len(_SHORT):
         return _SHORT[count]
     count -= 0x7F
@@ -56,7 +55,7 @@ _NAMES, _PAIRS = _static_prefixes()
 
 
 def literals(headers: Iterable[tuple[bytes, bytes]]) -> bytes:
-    """Header fields that any block may have, since they say nothing of the ones before."""
+    """Encode headers without reference to the dynamic table, so that the result is valid in any header block."""
     parts: list[bytes] = []
     for name, value in headers:
         indexed = _PAIRS.get((name, value))
@@ -70,15 +69,18 @@ def literals(headers: Iterable[tuple[bytes, bytes]]) -> bytes:
 
 
 class LiteralEncoder:
-    """Takes the place of `hpack.Encoder` in an `H2Connection`."""
+    """The header encoder of one connection, with the interface of `hpack.Encoder`."""
 
     def __init__(self) -> None:
         self.header_table_size = 0
-        """Set by h2 when the peer's SETTINGS change. Our table is empty, which fits into any size."""
+        """The table size, for compatibility with `hpack.Encoder`.
+
+        It has no effect, because the table is always empty.
+        """
         self._announced = False
 
     def encode(self, headers: Iterable[tuple[bytes, bytes]] | bytes, huffman: bool = False) -> bytes:
-        """`headers` may be `literals` already."""
+        """Return the header block for `headers`, which may already be encoded with `literals`."""
         block = headers if isinstance(headers, bytes) else literals(headers)
         if self._announced:
             return block

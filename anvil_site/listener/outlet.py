@@ -1,7 +1,7 @@
-"""The way out of one HTTP/2 connection: whose turn it is, and few large writes instead of many small ones.
+"""Schedules and batches the writes of one HTTP/2 connection.
 
-Streams that have bytes and window queue up; each writes a quantum and goes to the end of the queue, so a large reply
-cannot starve the others. A stream without window is not in the queue and costs nothing. Must not know ASGI or gRPC.
+Streams with data to send are served round-robin, one quantum at a time, so a large response cannot starve the others. A
+stream without send window leaves the queue and costs nothing.
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ from anvil_site.listener.h2_connection import Buffers, ServerConnection
 from anvil_site.listener.limits import Limits
 
 FLUSH_BYTES = 256 * 1024
-"""From here on nothing is added to what waits for the end of the loop's turn, to leave together."""
+"""The amount of buffered output that triggers a flush before the end of the event loop iteration."""
 LONE_BYTES = 1024 * 1024
-"""Written of a stream at a time while no other waits: each pause of the socket costs a large reply time."""
+"""The write size when no other stream is waiting. It is large because every socket pause slows a large response."""
 JOIN_BYTES = 32 * 1024
-"""Up to this size one copy costs less than a vectored write."""
+"""The maximum size at which joining buffers is cheaper than a vectored write."""
 
 
 class Sender(Protocol):
-    """A stream as the outlet sees it. `queued` is the outlet's own mark: a stream has one place in the queue."""
+    """The interface that the scheduler needs from a stream. The scheduler uses `queued` to enqueue it only once."""
 
     id: int
     queued: bool
@@ -50,17 +50,20 @@ class Outlet:
         self._flush_handle: asyncio.Handle | None = None
         self._paused = False
         self.sent_bytes = 0
-        """DATA bytes since the connection began."""
+        """The total number of DATA bytes sent on the connection."""
 
     def enqueue(self, stream: Sender) -> None:
-        """The stream has bytes to send, or has been given window for them."""
+        """Queue a stream that has new data or more send window, and write as much as possible."""
         if not stream.queued:
             stream.queued = True
             self._queue.append(stream)
         self.pump()
 
     def send_at_once(self, stream: Sender, data: bytes) -> bool:
-        """For a few bytes of a stream that has nothing else to send. False: others wait, or the peer has no room."""
+        """Send a small amount of data without queuing, for a stream with no other pending output.
+
+        Return False if other streams are waiting or the peer cannot accept it.
+        """
         if self._queue or self._paused or not self._connection.write_small(stream.id, data):
             return False
         self._buffered_bytes += len(data)
@@ -69,7 +72,10 @@ class Outlet:
         return True
 
     def send_reply(self, stream: Sender, headers: bytes, data: bytes, trailers: bytes) -> bool:
-        """The same for all of a short reply. The caller sees to it that it leaves."""
+        """Buffer a complete short response, which the caller must flush.
+
+        Return False if other streams are waiting or the peer cannot accept it.
+        """
         if self._buffered_bytes >= FLUSH_BYTES:
             self.flush()
         if self._queue or self._paused or not self._connection.write_reply(stream.id, headers, data, trailers):
@@ -79,7 +85,7 @@ class Outlet:
         return True
 
     def takes(self, stream: Sender, head_bytes: int, data_bytes: int) -> bool:
-        """Whether `send_long` may follow: nobody waits, and the peer has room."""
+        """Return whether `send_long` may be called, because no stream is waiting and the peer can accept the data."""
         size = head_bytes + data_bytes
         if self._queue or (data_bytes > LONE_BYTES and size > self._quantum_bytes):
             return False
@@ -88,15 +94,17 @@ class Outlet:
         return not self._paused and size <= self._connection.send_window(stream.id)
 
     def send_long(self, stream: Sender, head: bytes, data: memoryview) -> None:
-        """Many bytes, which are not copied, with a few before them. The caller sees to it that they leave."""
+        """Buffer a short prefix and a large payload, without copying the payload. The caller must flush them."""
         self._connection.write_data(stream.id, data, self._buffers, end=False, head=head)
         size = len(head) + len(data)
         self._buffered_bytes += size
         self.sent_bytes += size
 
     def send_alone(self, stream: Sender, head: bytes, data: bytes | memoryview) -> bool:
-        """The usual case of a large reply, in few steps: enough for a write of its own, in one frame, and nothing else
-        waits. False: it is not so."""
+        """Write a large payload directly to the transport as one frame. This is the fast path for large responses.
+
+        Return False if other output is pending or the size is unsuitable.
+        """
         size = len(head) + len(data)
         if self._queue or self._buffers or self._paused or not FLUSH_BYTES <= len(data) <= LONE_BYTES:
             return False
@@ -107,7 +115,7 @@ class Outlet:
         return True
 
     def leave_soon(self) -> None:
-        """At once where much has come together, else at the end of this turn of the loop."""
+        """Flush now if enough output is buffered, and otherwise at the end of this event loop iteration."""
         if self._buffered_bytes >= FLUSH_BYTES:
             self.flush()
         else:
@@ -126,12 +134,12 @@ class Outlet:
         self.pump()
 
     def widened(self) -> None:
-        """The connection's window is larger, for which streams may have waited."""
+        """Resume the waiting streams after the connection's send window has grown."""
         if self._queue:
             self.pump()
 
     def pump(self) -> None:
-        """Gives turns until the queue is empty or the socket or the connection's window is full."""
+        """Write the queued streams in turn until the queue is empty, the socket is full or the window is exhausted."""
         connection, queue = self._connection, self._queue
         while queue and not self._paused and connection.outbound_flow_control_window > 0:
             if self._buffered_bytes >= FLUSH_BYTES:
@@ -155,12 +163,12 @@ class Outlet:
         self.touch()
 
     def end(self, stream: Sender) -> None:
-        """END_STREAM in a DATA frame without bytes, which needs no window."""
+        """End the stream with an empty DATA frame, which needs no send window."""
         self._connection.write_data(stream.id, memoryview(b""), self._buffers, end=True)
         self.touch()
 
     def touch(self) -> None:
-        """Something may wait to be sent: sends it at the end of this turn of the loop."""
+        """Schedule a flush for the end of this event loop iteration."""
         if self._flush_handle is None:
             self._flush_handle = self._loop.call_soon(self.flush)
 

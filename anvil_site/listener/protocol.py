@@ -1,7 +1,7 @@
-"""One port: looks at the first bytes of a connection and hands it to HTTP/1.1 or HTTP/2.
+"""Detects whether a connection uses HTTP/1.1 or HTTP/2 from its first bytes, and passes it to that protocol.
 
-`MuxProtocol` is a class for uvicorn's `http=`; `mux_protocol()` makes one with other bounds or with gRPC behind it.
-Knows how to tell the protocols apart and nothing of either.
+`MuxProtocol` is a class for uvicorn's `http=` setting. `mux_protocol()` creates a subclass with other limits or a gRPC
+handler.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from anvil_site.listener.upgrades import Upgrade
 
 
 def is_http2(start: bytes) -> bool | None:
-    """Whether a connection that begins so speaks HTTP/2; None while it could still be either."""
+    """Return whether a connection that begins with `start` uses HTTP/2, or None if more bytes are needed."""
     if len(start) < len(PREFACE):
         return None if PREFACE.startswith(start) else False
     return start.startswith(PREFACE)
 
 
 class MuxProtocol(asyncio.Protocol):
-    """Reads until the protocol is known, then swaps itself for the right one and feeds it what was read."""
+    """Buffers input until the HTTP version is known, then replaces itself with that protocol and replays the input."""
 
     limits: ClassVar[Limits] = Limits()
     grpc: ClassVar[StreamHandler | None] = None
@@ -108,7 +108,7 @@ class MuxProtocol(asyncio.Protocol):
             self._timer.cancel()
 
     def shutdown(self) -> None:
-        """uvicorn stops. Nothing was read on this connection yet, but the first request may be on its way."""
+        """Begin a graceful shutdown, allowing a moment for a first request that may be in transit."""
         assert self._transport is not None
         assert self._timer is not None
         self._draining = True
@@ -122,10 +122,10 @@ def mux_protocol(
     refusal: AsgiApp | None = None,
     upgrade: Upgrade | None = None,
 ) -> type[MuxProtocol]:
-    """A `MuxProtocol` with bounds of its own and, for content type application/grpc, a handler.
+    """Return a `MuxProtocol` subclass with the given limits and handler for gRPC calls.
 
-    `refusal` is the application for connections beyond the limit; without one they are dropped. `upgrade` may take
-    connections of HTTP/1.1 over.
+    `refusal` is the application that serves connections over the limit, which are otherwise dropped. `upgrade` may take
+    over HTTP/1.1 connections.
     """
 
     class BoundMuxProtocol(MuxProtocol):

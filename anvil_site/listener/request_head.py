@@ -1,7 +1,7 @@
-"""The header list of an HTTP/2 request, checked (RFC 9113, 8.2 and 8.3) and taken apart. Pure.
+"""Validates and parses the header list of an HTTP/2 request (RFC 9113, 8.2 and 8.3).
 
-h2's own validation answers a malformed request by ending the connection, which behind a proxy belongs to many
-clients; here it is a value and the stream alone is reset. Must not know streams or ASGI.
+The validation in `h2` closes the connection on a malformed request, which affects many clients behind a proxy. With
+this module, only the offending stream is reset.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _TARGET = re.compile(rb"[\x21-\x7e\x80-\xff]+").fullmatch
 _USUAL_NAMES: Final = frozenset(name for name, _ in HeaderTable.STATIC_TABLE if name[:1] != b":") | {
     b"te", b"x-request-id", b"grpc-accept-encoding", b"x-amz-date", b"x-amz-content-sha256"
 }  # fmt: skip
-"""Known to be names."""
+"""Common header names, which need no validation."""
 _CONNECTION_NAMES = frozenset((b"connection", b"proxy-connection", b"keep-alive", b"transfer-encoding", b"upgrade"))
 _PSEUDO_NAMES = frozenset((b":method", b":scheme", b":authority", b":path"))
 Headers = list[tuple[bytes, bytes]]
@@ -32,7 +32,7 @@ REQUEST_ID: Final = b"x-request-id"
 
 
 class MalformedRequest(ValueError):
-    """The stream is to be reset with PROTOCOL_ERROR."""
+    """A request is malformed, and its stream must be reset with PROTOCOL_ERROR."""
 
 
 class OversizedRequest(MalformedRequest):
@@ -45,9 +45,10 @@ class OversizedRequest(MalformedRequest):
 
 
 class RequestHead(NamedTuple):
-    """`headers` begins with `host` and holds no pseudo header; `raw_path` has no query and is not decoded.
+    """The parsed method, target and headers of an HTTP/2 request.
 
-    `:scheme` is left out on purpose: the client chooses it, so it is no evidence of TLS.
+    `headers` includes `host` and no pseudo-headers. `raw_path` is not decoded and has no query. `:scheme` is
+    deliberately omitted: the client chooses it, so it is no evidence of TLS.
     """
 
     method: str
@@ -58,9 +59,9 @@ class RequestHead(NamedTuple):
     expects_continue: bool
     content_type: bytes
     kept: dict[str, Any]
-    """What handlers have made of it, for the next request of the connection with the same head."""
+    """A cache for handlers, shared by the connection's requests with identical headers."""
     request_id: bytes = b""
-    """Of a head that was the same before, but for this: `headers` is without it."""
+    """The X-Request-Id value, if it was separated from `headers` so that the rest could be cached."""
 
     @property
     def all_headers(self) -> Headers:
@@ -135,7 +136,7 @@ _SPECIAL = frozenset((b"host", b"content-length", b"expect", b"content-type", b"
 
 
 def _check_fields(headers: Headers) -> dict[bytes, bytes]:
-    """Checks every field; returns the few that are looked at. Joins split cookies (RFC 9113, 8.2.3)."""
+    """Validate the headers and return those that the listener interprets. Join split cookies (RFC 9113, 8.2.3)."""
     special: dict[bytes, bytes] = {}
     cookies = 0
     for name, value in headers:

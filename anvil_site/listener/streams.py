@@ -1,8 +1,7 @@
-"""One HTTP/2 stream: a request body that flows in under its window and a reply that flows out under the peer's.
+"""An HTTP/2 stream with a flow-controlled request body and response, as used by the ASGI and gRPC handlers.
 
-`asgi_exchange.py` and `grpc_bridge.py` speak through it. A stream is over when its handler has returned, its reply has
-been handed to the socket (or reset) and its request has ended (or been given up). Must not know ASGI messages, gRPC
-or sockets.
+A stream is finished when its handler has returned, its response has been written or reset, and its request has ended or
+been abandoned.
 """
 
 from __future__ import annotations
@@ -21,10 +20,10 @@ if TYPE_CHECKING:
     from anvil_site.listener.http2 import Http2Protocol
 
 Headers = Sequence[tuple[bytes, bytes]] | bytes
-"""Or a block of `literals`."""
+"""A header list, or a block already encoded with `literals`."""
 _NOTHING = memoryview(b"")
 COPIED_BYTES = 16 * 1024
-"""Below this a copy costs less than a frame of its own for what comes before."""
+"""The size below which copying a payload is cheaper than sending its prefix in a separate frame."""
 
 
 class Stream:
@@ -37,27 +36,27 @@ class Stream:
         self._received_bytes = 0
         self._asked = False
         self._changed: asyncio.Event | None = None
-        """Made for the first who waits: most requests are there before anybody asks."""
+        """The event that wakes readers. It is created lazily, because most requests arrive before they are read."""
         self._waiting = 0
         self._drain_waiter: asyncio.Future[None] | None = None
         self._drop_bytes = 0
         self.unsent = _NOTHING
         self._behind = _NOTHING
-        """Comes after `unsent` and leaves with it."""
+        """The data to send immediately after `unsent`."""
         self.unsent_ends = False
         self.queued = False
         self.request_ended = False
         self.reply_begun = False
         self.reply_ended = False
         self.gone = False
-        """Reset by either side, or the connection is lost."""
+        """Whether the stream was reset by either side or the connection was lost."""
         self.when_lost: Callable[[], object] | None = None
-        """Called then, where the handler does not wait for it."""
+        """A callback for when the stream is reset or lost, for handlers that do not wait for that."""
         self.task: asyncio.Task[None]
-        """That of its handler."""
+        """The task that runs the stream's handler."""
         self.handler_done = False
         self.moved_seconds = owner.now()
-        """When bytes last moved, or when we began to wait for that."""
+        """The time at which data was last transferred, or at which the server began to wait for it."""
 
     @property
     def client_address(self) -> str:
@@ -71,7 +70,7 @@ class Stream:
     # -- request -------------------------------------------------------------------------------------------------
 
     def data(self, piece: memoryview) -> None:
-        """A piece of the body has arrived; its length has been charged to the windows."""
+        """Accept a piece of the request body that has already been charged to the receive windows."""
         self._received_bytes += len(piece)
         self.moved_seconds = self._owner.now()
         expected = self.head.content_length
@@ -96,12 +95,14 @@ class Stream:
             self._owner.settle(self)
 
     def _malformed(self) -> None:
-        """The body is not as long as content-length says (RFC 9113, 8.1.1)."""
+        """Reset the stream because the body's length differs from Content-Length (RFC 9113, 8.1.1)."""
         self._owner.reset(self, ErrorCodes.PROTOCOL_ERROR)
 
     def _drop(self, count: int) -> None:
-        """After an early answer a bounded rest of the body is read and thrown away, so that the client, busy sending,
-        gets to see the answer; then it is told to stop."""
+        """Discard body data after an early response, so that a client that is still sending receives the response.
+
+        Reset the stream once `linger_bytes` is exceeded.
+        """
         self._drop_bytes += count
         if self._drop_bytes > self._owner.limits.linger_bytes:
             self.stop_request()
@@ -110,16 +111,16 @@ class Stream:
             self._owner.outlet.touch()
 
     def lasts(self) -> None:
-        """Says that the stream stays open for as long as its client likes."""
+        """Mark the stream as long-lived, so that it does not reduce the number of streams the client may open."""
         self._owner.allow_another()
 
     def served(self) -> None:
-        """Says that the request was accepted, and that its client has the connection to itself."""
+        """Record a successful request on an unproxied connection. After a large one, enlarge the initial window."""
         if self._received_bytes > self._owner.limits.unasked_bytes:
             self._owner.expect_uploads()
 
     def stop_request(self) -> None:
-        """Tells the client that the rest of its body is not wanted (RFC 9113, 8.1)."""
+        """Signal the client to stop sending the request body (RFC 9113, 8.1)."""
         if not self.request_ended and not self.gone:
             self._owner.reset(self, ErrorCodes.NO_ERROR)
 
@@ -128,11 +129,11 @@ class Stream:
         return self._waiting > 0 and not self.request_ended
 
     async def read(self) -> bytes:
-        """The next bytes of the body, as many as there are; b"" at its end. Raises `ClientGone`."""
+        """Wait for body data and return all that is available, or b"" at the end. May raise `ClientGone`."""
         return b"".join(await self.read_pieces())
 
     async def read_pieces(self) -> Sequence[memoryview | bytearray]:
-        """The same without a copy. Pieces are changed by nobody any more."""
+        """Wait for body data and return it without copying. The returned buffers are never modified afterwards."""
         if not self._asked and not self.request_ended:
             self._ask()
         while True:
@@ -150,7 +151,7 @@ class Stream:
             await self._wait()
 
     def _ask(self) -> None:
-        """The body is wanted: from now on the peer may send ahead, if there is more than it may anyway."""
+        """Enlarge the receive window on the first read, unless the body fits in the initial window."""
         self._asked = True
         limits, expected = self._owner.limits, self.head.content_length
         if expected is None or expected > limits.unasked_bytes:
@@ -158,17 +159,17 @@ class Stream:
             self._send_control()
 
     def _send_control(self) -> None:
-        """At once: the peer may wait for this window, and can send while the reader works."""
+        """Flush pending window updates immediately, so that the peer can send while the handler is working."""
         if self._connection.has_output:
             self._owner.outlet.flush()
 
     @property
     def at_end(self) -> bool:
-        """Nothing more will be read."""
+        """Whether the request body has been read completely."""
         return self.request_ended and not self._inbox.size
 
     async def wait_gone(self) -> None:
-        """Until the stream is over for its handler: reset, lost, or answered."""
+        """Wait until the stream is reset, the connection is lost or the response is complete."""
         while not self.gone and not self.reply_ended:
             await self._wait()
 
@@ -194,7 +195,7 @@ class Stream:
             self._owner.outlet.touch()
 
     def send_head(self, headers: Headers, *, end: bool = False) -> None:
-        """`headers` begins with `:status`; names are lower case."""
+        """Send the response headers, which must begin with `:status` and have lower-case names."""
         self._check_open()
         self._connection.send_block(self.id, headers, end=end)
         self.reply_begun = True
@@ -205,8 +206,10 @@ class Stream:
             self._owner.outlet.touch()
 
     async def write(self, data: bytes | memoryview, *, end: bool = False) -> None:
-        """Takes one piece of the reply's body; waits while the one before has not left. The bytes must not change
-        afterwards: they are sent from where they are."""
+        """Queue a piece of the response body, after waiting for the previous piece to be written.
+
+        The data is not copied, so the caller must not modify it afterwards.
+        """
         if self.unsent:
             await self._drained()
         self._check_open()
@@ -220,9 +223,11 @@ class Stream:
             self._reply_complete()
 
     async def write_with_head(self, head: bytes, data: bytes | memoryview) -> None:
-        """The same for `data` with a few bytes before it, which do not cost a copy of all the others.
+        """Write a short prefix followed by `data`, without copying a large payload.
 
-        Many bytes have left when it returns: the next ones would only wait in memory, and get cold there."""
+        Wait until a large payload has been written, because further data would only sit in memory and drop out of the
+        CPU cache.
+        """
         outlet, free = self._owner.outlet, not self.unsent and not self.reply_ended
         if len(data) < COPIED_BYTES:
             whole = head + data if data else head
@@ -246,14 +251,17 @@ class Stream:
             await self.write(head)
 
     def takes(self, head: bytes, data: bytes | memoryview) -> bool:
-        """Whether many bytes, with a few before them, could leave now."""
+        """Return whether a prefix and a large payload can be sent immediately."""
         if self.unsent or self.reply_ended or len(head) >= COPIED_BYTES:  # such a head may need several frames
             return False
         return self._owner.outlet.takes(self, len(head), len(data))
 
     def answer(self, headers: bytes, head: bytes, data: bytes | memoryview, trailers: bytes) -> bool:
-        """All that is missing of a reply in one write: `headers`, unless it has begun, `head`, `data` without a copy,
-        `trailers`. Blocks are of `literals`. False: the peer has no room for it now, or others wait."""
+        """Complete the response in one write: `headers` unless already sent, then `head`, `data` and `trailers`.
+
+        `data` is not copied, and the header blocks must be encoded with `literals`. Return False if other streams are
+        waiting or the peer cannot accept the data now.
+        """
         if self.reply_ended:
             return False
         outlet = self._owner.outlet
@@ -291,7 +299,7 @@ class Stream:
             self._drain_waiter = None
 
     def sent(self, count: int) -> None:
-        """Called by the outlet."""
+        """Record that the write scheduler has sent `count` bytes of `unsent`."""
         self.moved_seconds = self._owner.now()
         if count < len(self.unsent):
             self.unsent = self.unsent[count:]
@@ -319,7 +327,7 @@ class Stream:
     # -- end -----------------------------------------------------------------------------------------------------
 
     def lost(self) -> None:
-        """Reset by either side, or the connection is gone: wakes whoever waits."""
+        """Mark the stream as reset or disconnected, and wake all waiting tasks."""
         if self.gone:
             return
         self.gone = self.request_ended = self.reply_ended = True
@@ -333,7 +341,7 @@ class Stream:
         self._owner.settle(self)
 
     def abandon(self, code: int) -> None:
-        """Gives the stream up: the client is told by RST_STREAM."""
+        """Abort the stream with RST_STREAM, unless it has already been reset."""
         if not self.gone:
             self._owner.reset(self, code)
 

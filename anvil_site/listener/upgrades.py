@@ -1,4 +1,4 @@
-"""Connections that change from HTTP/1.1 to another protocol (RFC 9110, section 7.8). Must not know which one."""
+"""The interface for upgrading an HTTP/1.1 connection to another protocol (RFC 9110, section 7.8)."""
 
 from __future__ import annotations
 
@@ -10,21 +10,24 @@ SWITCHING: Final = b"HTTP/1.1 101 Switching Protocols\r\nconnection: Upgrade\r\n
 
 
 class Successor(Protocol):
-    """What serves a connection from then on."""
+    """The protocol that serves a connection after an upgrade."""
 
     @property
     def headers(self) -> Sequence[tuple[bytes, bytes]]:
-        """Of the reply that announces the change, `upgrade` among them."""
+        """The headers of the 101 response, including `upgrade`."""
         ...
 
     def take_over(self, transport: asyncio.Transport, received: bytes, connections: set[Any]) -> None:
-        """`received`: what came behind the head of the request. It belongs to `connections` until it ends."""
+        """Take over the transport, and stay registered in `connections` until it closes.
+
+        `received` is the data that followed the request headers.
+        """
         ...
 
     def shutdown(self) -> None:
-        """The server stops: end the connection when nothing is in progress."""
+        """Begin a graceful shutdown, and close the connection once it is idle."""
         ...
 
 
 Upgrade = Callable[[Mapping[str, Any]], Successor | None]
-"""Of an ASGI scope. None: the request is an ordinary one."""
+"""A function that returns the successor protocol for an ASGI scope, or None to serve the request normally."""
