@@ -1,3 +1,3 @@
-"""Commands of the node itself; those of the control plane are in `control`."""
+"""The node's management commands and their supporting code. The control plane's commands are in `control`."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What the commands of backups have in common: the place, progress, and how failures are said."""
+"""Argument parsing, progress display and error reporting shared by the backup commands."""
 
 # ruff: noqa: PLC0415 - arguments are read before anything large is imported
 
@@ -53,14 +53,14 @@ def add_adopt(parser: ArgumentParser) -> None:
 
 
 def target_of(text: str) -> Target:
-    """Raises `CommandError`."""
+    """Open the backup target named by a PLACE argument. Raise `CommandError` if the argument is invalid."""
     from anvil_site.backup.places import target_at
 
     return target_at(place_of(text))
 
 
 def place_of(text: str) -> BackupPlace:
-    """Raises `CommandError`."""
+    """Parse a PLACE argument. Raise `CommandError` if it is invalid."""
     from anvil.s3.failures import CommandFailed
     from anvil_site.backup.places import parse_place
 
@@ -71,7 +71,7 @@ def place_of(text: str) -> BackupPlace:
 
 
 def run_with_progress(work: Coroutine[Any, Any, Result], progress: Progress) -> Result:
-    """In an event loop of its own. Raises `CommandError` where a part of the cluster fails."""
+    """Run `work` in a new event loop and display its progress. Raise `CommandError` on a backup or cluster failure."""
     from anvil_site.management.verification import progress_line, size_text
     from dataplane.errors import DomainError
     from dataplane.jobs.leased import LeaseLostError
@@ -101,5 +101,5 @@ def run_with_progress(work: Coroutine[Any, Any, Result], progress: Progress) -> 
 
 
 def _first(error: Exception) -> Exception:
-    """Of those that several tasks ended with."""
+    """Return the first leaf of an exception group, or the exception itself if it is not a group."""
     return _first(error.exceptions[0]) if isinstance(error, ExceptionGroup) else error

@@ -1,6 +1,6 @@
-"""What helps to find out what is wrong with a node, without secrets and without names of objects.
+"""Collects diagnostic information about a node, without secrets or object keys.
 
-Each fact is gathered by itself: what cannot be asked says why in its place. Must not know: where the facts go.
+Each item is collected independently. If one fails, its error message takes its place.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ from control.management.cluster_rows import cluster_document
 from control.services import cluster_status
 
 LOG_BYTES: Final = 16 << 20
-"""The end of a log."""
+"""The maximum number of bytes to include from the end of the log."""
 _SECONDS: Final = 10.0
 _LITERAL: Final = re.compile(r"'(?:[^']|'')*'?")
-"""PostgreSQL truncates long queries, so the last literal may lack its closing quote."""
+"""The pattern of an SQL string literal. The closing quote is optional, as PostgreSQL truncates long queries."""
 _SETTINGS: Final = """
     SELECT json_object_agg(name, setting) FROM pg_settings
     WHERE source <> 'default' AND name !~ 'conninfo|command|_file|directory|ssl'
@@ -61,7 +61,7 @@ _LEASES: Final = "SELECT json_agg(l) FROM (SELECT name, holder, token, expires F
 
 
 def facts(log: Path | None) -> Iterator[tuple[str, bytes]]:
-    """Names of files, and what is in them."""
+    """Yield the name and content of each file in the debug bundle."""
     gathered: dict[str, Callable[[], object]] = {
         "about.json": _about,
         "options.json": _options,

@@ -1,4 +1,4 @@
-"""Run the gateway's authorization for an imagined S3 request, on rows that are read from the databases."""
+"""Runs the gateway's authorization on a simulated S3 request, using rows read directly from the databases."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from s3gateway.routing.table import OPERATIONS
 from s3gateway.settings import GatewaySettings
 
 _TYPICAL: Final = ("ListObjectsV2", "GetObject", "PutObject", "DeleteObject")
-"""Several operations ask for the same action. These are the ones that people mean."""
+"""The operations to prefer when several require the same action."""
 _WITHOUT_OPERATION: Final = {
     "s3:BypassGovernanceRetention": actions.OBJECT_BYPASS_GOVERNANCE,
     "s3:GetObjectVersionForReplication": actions.OBJECT_READ,
@@ -40,7 +40,7 @@ _WITHOUT_OPERATION: Final = {
     "s3:ReplicateTags": actions.OBJECT_WRITE,
     "s3:ReplicateDelete": actions.OBJECT_DELETE,
 }
-"""Actions that are checked in addition to the one of an operation, and the grants that cover them."""
+"""Actions that are checked in addition to an operation's main action, and the grants that cover them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +50,7 @@ class S3Action:
     right: str
     """The name of the matching right in grants, such as `object:read`."""
     operation: Operation | None = None
-    """None if no operation has it as its own action."""
+    """The operation that has this as its main action, if any."""
     names_version: bool = False
 
     @property
@@ -59,7 +59,7 @@ class S3Action:
 
 
 def s3_action(name: str) -> S3Action:
-    """Look up an action, in any case of letters. Raises `InvalidArgument` if nothing asks for it."""
+    """Look up an action by name, ignoring case. Raise `InvalidArgument` if no operation requires it."""
     rows = sorted(OPERATIONS, key=lambda row: (row.name not in _TYPICAL, row.support is Support.REFUSED))
     for row in rows:
         own = named_actions(row)[0]
@@ -73,7 +73,7 @@ def s3_action(name: str) -> S3Action:
 
 
 class ExplainedRequest:
-    """A request without headers. `path` is the key, or the prefix of a listing."""
+    """A simulated S3 request without headers. `path` is the object key or the prefix of a listing."""
 
     def __init__(
         self,
@@ -89,7 +89,7 @@ class ExplainedRequest:
         self._action = action
         self._rows = _Rows(bucket, path if action.concerns_object else "", region)
         self.is_partial = False
-        """Whether a listing shows only what relationships share. Known after `decide`."""
+        """Whether a listing shows only objects shared through relationships. It is set by `decide`."""
         query = {"prefix": path} if path and not action.concerns_object else {}
         if action.names_version:
             query["versionId"] = (self.version and self.version.version_id) or "null"
@@ -118,7 +118,7 @@ class ExplainedRequest:
         return async_to_sync(self._decide)()
 
     async def _decide(self) -> Decision:
-        """Go through the stages that the gateway goes through, and return the decision that ends them."""
+        """Run the gateway's authorization stages and return the final decision."""
         action, context = self._action, self.context
         authorization = Authorization(context, cast(Sources, self._rows))
         if context.bucket is not None:

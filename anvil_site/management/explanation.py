@@ -1,6 +1,6 @@
-"""Why an app or a role is allowed or denied an action: the decision, and every grant and statement that applies.
+"""Explains why an app or role is allowed or denied an action, with every grant and statement that applies.
 
-The decision comes from the code that serves real requests. This module only lists what applies.
+The decision comes from the code that serves real requests. This module only lists the matching rules.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ from s3gateway.vectors.call import SERVICE, read_vector_policy
 
 
 def explain(asked: AccessQuestion, *, accountless: str, region: str) -> Explanation:
-    """Decide a request that has a source address and no headers. `region` is the one whose database is at hand."""
+    """Authorize and explain a simulated request with a source address and no headers. `region` is the local region."""
     _check(asked)
     principal, sources = _principal(asked, accountless)
     if asked.owner.boundary is not None:
@@ -176,7 +176,7 @@ def _explain_assumption(
 
 
 def _principal(asked: AccessQuestion, accountless: str) -> tuple[Principal, list[Source]]:
-    """With the policies that speak for it."""
+    """Return the principal of the app or role, and the identity policies that apply to it."""
     owner, sources = asked.owner, policies_of(asked.owner)
     if isinstance(owner, App):
         principal = app_principal(owner, asked.access_key, accountless_tenant=accountless)
@@ -212,7 +212,7 @@ def _of_policies(sources: list[Source], question: Question) -> Iterator[Voice]:
 
 
 def _applying(source: Source, policy: Policy, question: Question) -> Iterator[Voice]:
-    """The statements that mean the request, by their Sid or by their number."""
+    """Yield the policy's statements that apply to the request, identified by Sid or by position."""
     if policy is DENIES_ALL:
         yield Voice(source.name, "cannot be read by this version", "Deny")
         return

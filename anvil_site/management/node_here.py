@@ -1,4 +1,4 @@
-"""The node that runs on this machine's STORAGE_PATH, for commands that ask it."""
+"""Locates the node that runs on this machine's STORAGE_PATH, for commands that query it."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def open_directly(url: str, timeout_seconds: float) -> HTTPResponse:
 
 
 def node_here() -> RunningNode:
-    """Raises `CommandError` where none runs."""
+    """Return the description of the local node. Raise `CommandError` if it is not running."""
     try:
         paths = load_options(os.environ).storage_paths
         layout = find_layout(paths)
@@ -42,7 +42,7 @@ def node_here() -> RunningNode:
 
 
 def _why_not_served(paths: Sequence[Path], layout: Layout, error: Exception) -> str:
-    """Say whether the node is stopped or not up yet, and name its lost stores, which no database can tell now."""
+    """Explain whether the node is stopped or still starting, and list its lost stores without using a database."""
     survey = survey_for_command(paths)
     recorded = survey.record.stores if survey.record is not None else ()
     lost = [survey.absence(store_id) for store_id in recorded if survey.path_of(store_id) is None]
@@ -55,6 +55,6 @@ def _why_not_served(paths: Sequence[Path], layout: Layout, error: Exception) -> 
 
 
 def local_url() -> str:
-    """Where the node here answers S3 and health checks, from this machine. Raises `CommandError` where none runs."""
+    """Return the local URL of the node's API port. Raise `CommandError` if the node is not running."""
     host, _, port = node_here().api_address.rpartition(":")
     return f"http://{ {'0.0.0.0': '127.0.0.1', '[::]': '[::1]'}.get(host, host) }:{port}"  # noqa: S104

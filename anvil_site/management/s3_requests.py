@@ -1,7 +1,4 @@
-"""Requests of the server's own commands to the S3 port, by the client of `anvil cp`; documents are JSON.
-
-Must not know: what is asked, the command line.
-"""
+"""Sends JSON requests from management commands to the S3 port, using the same client as `anvil cp`."""
 
 from __future__ import annotations
 
@@ -21,7 +18,10 @@ _SCHEME: Final = "s3://"
 
 
 def caller_of_environment() -> Endpoint:
-    """As AWS's programs name it, else the node on this machine. Raises `CommandError` with what is missing."""
+    """Return the endpoint from the AWS environment variables, defaulting to the local node.
+
+    Raise `CommandError` if a setting is missing.
+    """
     try:
         return endpoint_of_environment(os.environ)
     except CommandFailed as error:
@@ -29,7 +29,7 @@ def caller_of_environment() -> Endpoint:
 
 
 def bucket_and_prefix(target: str) -> tuple[str, str]:
-    """Of `s3://BUCKET/PREFIX`. Raises `CommandError`."""
+    """Split `s3://BUCKET/PREFIX` into its bucket and prefix. Raise `CommandError` if it is malformed."""
     bucket, _, prefix = target.removeprefix(_SCHEME).partition("/")
     if not target.startswith(_SCHEME) or not bucket:
         raise CommandError(f"{target!r} is not s3://BUCKET or s3://BUCKET/PREFIX", returncode=USAGE)
@@ -37,7 +37,7 @@ def bucket_and_prefix(target: str) -> tuple[str, str]:
 
 
 def ask(caller: Endpoint, method: str, bucket: str, query: Mapping[str, str], document: object = None) -> Any:
-    """The reply's JSON; None where it has no body. Raises `CommandError`."""
+    """Send a request and return its parsed JSON response, or None if it is empty. Raise `CommandError` on failure."""
     body = b"" if document is None else json.dumps(document).encode()
     connection = Connection(caller)
     try:

@@ -1,4 +1,4 @@
-"""Running a proof of redundancy from a command, and printing what it says."""
+"""Verifies the redundancy of objects for a management command and prints the results."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from dataplane.shards.store_health import FaultReason
 from dataplane.token_bucket import TokenBucket
 
 INTERRUPTED = 130
-"""The exit status of a shell's child that got SIGINT."""
+"""The conventional exit status after SIGINT."""
 PROGRESS_SECONDS = 0.5
 BUCKETS_AT_ONCE = 1000
 FINDING_COLUMNS = ("state", "bucket", "key", "version", "upload", "shards", "detail")
@@ -43,7 +43,7 @@ class Wanted(NamedTuple):
 
 
 def stores_to_verify(options: Options) -> list[StoreRecord]:
-    """Raises `CommandError` where this account cannot read them."""
+    """Return the local stores. Raise `CommandError` if this account cannot read them."""
     try:
         return local_stores(options)
     except NotReadableError as error:
@@ -63,7 +63,7 @@ def all_buckets(region: str) -> Iterator[list[VerifiedBucket]]:
 
 
 def verify(options: Options, stores: Sequence[StoreRecord], wanted: Wanted, report: VerifyReport) -> None:
-    """Until all is looked at. Raises `KeyboardInterrupt`; the report knows what was found until then."""
+    """Verify the selected objects. After a `KeyboardInterrupt`, `report` holds the findings so far."""
     asyncio.run(_verify(options, stores, wanted, report))
 
 
@@ -85,7 +85,7 @@ async def _verify(options: Options, stores: Sequence[StoreRecord], wanted: Wante
 
 
 async def _each(pages: Iterator[list[VerifiedBucket]]) -> AsyncIterator[VerifiedBucket]:
-    """Pages come over Django's connection, which blocks: in a thread."""
+    """Yield the buckets of each page. Pages are fetched in a thread, because Django's connection blocks."""
     while page := await asyncio.to_thread(lambda: next(pages, None)):
         for bucket in page:
             yield bucket
@@ -117,7 +117,7 @@ def _pace(bytes_per_second: int) -> Pace:
 
 
 class VerifyReport:
-    """Progress for a person who waits, findings up to a limit, totals."""
+    """Displays the progress of a verification, up to `limit` findings, and the totals."""
 
     def __init__(self, command: ControlCommand, style: str, limit: int) -> None:
         self.totals = Totals()
@@ -170,7 +170,7 @@ class VerifyReport:
 
 
 def progress_line() -> Callable[[str], None]:
-    """Replaces the last line on a terminal by the given text; elsewhere it does nothing."""
+    """Return a function that overwrites the progress line on stderr, or does nothing if that is not a terminal."""
     if not sys.stderr.isatty():
         return lambda text: None
 
@@ -206,7 +206,7 @@ def _row_of(finding: Finding) -> dict[str, Any]:
 
 
 def _shards_text(row: dict[str, Any]) -> list[str]:
-    """`2 missing on store 3`, as a person reads it."""
+    """Format the faulty shards of a finding, as in `2 missing on store 3`."""
     shown = [f"{shard['shard']} {shard['state']} on store {shard['store']}" for shard in row["shards"]]
     return [*shown, f"and {row['shards_left_out']} more"] if row["shards_left_out"] else shown
 

@@ -1,7 +1,4 @@
-"""The client's side of a watch: Server-Sent Events of a bucket, asked for again with the last token after a disconnect.
-
-Must not know: the command line, how changes are shown.
-"""
+"""A client for a bucket's Server-Sent Events, which resumes from the last token after a disconnect."""
 
 from __future__ import annotations
 
@@ -15,22 +12,22 @@ from anvil.s3.connection import Connection, refusal
 from anvil.s3.endpoints import Endpoint
 
 PAUSES_SECONDS: Final = (0.5, 1.0, 2.0, 5.0)
-"""Before each attempt to go on; the last one is repeated."""
+"""The delays before successive reconnection attempts. The last one is repeated."""
 
 
 class WatchRefused(Exception):
-    """It makes no sense to ask again."""
+    """The server rejected the watch with an error that retrying cannot fix."""
 
 
 class Told(NamedTuple):
     kind: str
-    """`object`, `change`, `bookmark` or `error`."""
+    """The event type: `object`, `change`, `bookmark` or `error`."""
     data: dict[str, Any]
     token: str
 
 
 def follow(endpoint: Endpoint, bucket: str, query: Sequence[tuple[str, str]], token: str) -> Iterator[Told]:
-    """For ever. Raises `WatchRefused`."""
+    """Yield a bucket's events indefinitely, reconnecting as needed. Raise `WatchRefused` on a permanent error."""
     connection, failures = Connection(endpoint), 0  # a node says something each twenty seconds
     while True:
         try:

@@ -1,4 +1,4 @@
-"""Shows the backups of a place."""
+"""Lists the backups in a backup target."""
 
 from __future__ import annotations
 

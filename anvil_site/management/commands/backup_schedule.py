@@ -1,4 +1,4 @@
-"""Has the nodes make backups by themselves."""
+"""Creates, lists, resumes and removes backup schedules."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 _COLUMNS: Final = ("place", "node", "every_seconds", "keep", "due", "last_backup", "last_error", "verified", "paused")
 _PERIOD: Final = re.compile(r"(\d{1,6})([mhd])")
 _LONGEST_DAYS: Final = 24_000
-"""The seconds are stored in 31 bits."""
+"""The maximum period, which must fit in 31 bits when stored in seconds."""
 _SECONDS: Final = {"m": 60, "h": 3600, "d": 86400}
 
 
@@ -128,7 +128,7 @@ def _row(schedule: Any) -> dict[str, Any]:
 
 
 def _period(text: str) -> int:
-    """In seconds."""
+    """Parse a period such as 30m, 6h or 1d into seconds."""
     match = _PERIOD.fullmatch(text)
     if match is None:
         raise ArgumentTypeError(f"{text!r} is not a time as 30m, 6h or 1d")

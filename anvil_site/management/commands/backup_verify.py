@@ -1,4 +1,4 @@
-"""Reads a backup again and names what has changed."""
+"""Verifies a backup, and reports or repairs missing and corrupt files."""
 
 from __future__ import annotations
 

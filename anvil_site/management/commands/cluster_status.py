@@ -1,4 +1,4 @@
-"""Shows the cluster: who belongs to it as the node on this machine sees it, what is healed and moved, what is wrong."""
+"""Shows the cluster's members as the local node sees them, repair and rebalancing progress, and any problems."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from gossip.view import SeenMember, View
 COLUMNS = ("node", "state", "since", "address", "region", "cell", "stores", "free", "version")
 DATABASE_COLUMNS = ("database", "path", "state", "size")
 _TIMEOUT_SECONDS = 10.0
-"""A node that has just started first tries to reach the others."""
+"""The timeout for querying the node. A node that has just started contacts its peers before it responds."""
 
 
 class Command(ControlCommand):
@@ -69,7 +69,7 @@ class Command(ControlCommand):
 
 
 def _document() -> dict[str, Any]:
-    """Who lives is known without the databases; the rest is not."""
+    """Return the cluster status from the databases, or a report of the outage if they are unreachable."""
     from control.deployment import installed
     from control.management.cluster_rows import cluster_document
     from control.management.store_rows import database_row
@@ -154,7 +154,7 @@ def _view(node: RunningNode) -> View | None:
 
 
 def _require_listening() -> None:
-    """A node that was killed leaves its description behind, so ask its port."""
+    """Raise `CommandError` unless the node accepts connections. A killed node leaves a stale description behind."""
     url = urlsplit(local_url())
     try:
         socket.create_connection((url.hostname, url.port or 0), _TIMEOUT_SECONDS).close()

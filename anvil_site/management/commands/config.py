@@ -1,4 +1,4 @@
-"""Shows every option with the value a node would start with here; secrets only as set or not set."""
+"""Shows the value of every option in the current environment. For secrets, it shows only whether they are set."""
 
 from __future__ import annotations
 

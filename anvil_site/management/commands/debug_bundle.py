@@ -1,4 +1,4 @@
-"""Collects what a developer asks for first."""
+"""Writes an archive of diagnostic information for a bug report."""
 
 from __future__ import annotations
 

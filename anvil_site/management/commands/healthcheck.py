@@ -1,4 +1,4 @@
-"""Asks a node whether it is ready: for container health checks and scripts."""
+"""Checks whether a node is ready, for container health checks and scripts."""
 
 from __future__ import annotations
 

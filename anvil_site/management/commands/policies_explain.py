@@ -1,4 +1,4 @@
-"""Says why an app may do something, or may not."""
+"""Explains why an app is allowed or denied an action."""
 
 from __future__ import annotations
 

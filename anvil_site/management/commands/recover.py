@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 WAITING = 3
 INCOMPLETE = 4
 _JSON_ROWS = LIST_LIMIT_CEILING
-"""A JSON document is built in memory. The other formats name every object."""
+"""The maximum number of lost objects in JSON output, which is built in memory. Other formats list them all."""
 
 
 class Command(ControlCommand):

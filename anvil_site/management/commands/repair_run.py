@@ -1,4 +1,4 @@
-"""Has the node look at everything and mend what it finds, now instead of when it is due."""
+"""Triggers scrubs, scans and repairs immediately, ahead of their schedule."""
 
 from __future__ import annotations
 
@@ -113,7 +113,7 @@ class Command(ControlCommand):
 
 
 def _require_node(options: Options) -> None:
-    """Raises `CommandError` where nobody is there to do the work."""
+    """Raise `CommandError` if no node is running to perform the repairs."""
     layout = find_layout(options.storage_paths)
     try:
         os.kill(read_running_node(layout).pid, 0)

@@ -1,4 +1,4 @@
-"""Tries everything that users depend on, after a deployment."""
+"""Runs smoke tests of the user-facing features after a deployment."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ class Command(ControlCommand):
             sys.exit(FAILED)
 
     def _remove(self, trial: Any) -> bool:
-        """What the checks made; further signals wait until it is gone."""
+        """Delete the resources that the checks created, ignoring further signals. Return whether that succeeded."""
         from anvil_site.smoke.outcomes import Check, State, run_checks
         from anvil_site.smoke.trial import Trial, remove_all
 

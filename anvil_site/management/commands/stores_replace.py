@@ -1,4 +1,4 @@
-"""Puts an empty drive in the place of a store's drive that is gone. Works while the node runs."""
+"""Replaces a store's failed drive with an empty one. The node can keep running."""
 
 from __future__ import annotations
 

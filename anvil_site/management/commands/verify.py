@@ -1,4 +1,4 @@
-"""Proves the redundancy of what is stored, from the shard files themselves."""
+"""Verifies the redundancy of stored objects by reading their shard files."""
 
 from __future__ import annotations
 
@@ -56,7 +56,10 @@ class Command(ControlCommand):
 
 
 def _wanted(where: str | None, region: str, depth: Depth, rate: int | None) -> verification.Wanted:
-    """Raises `NoSuchBucket`, `CommandError`."""
+    """Resolve an optional BUCKET[/PREFIX] argument to the scope to verify.
+
+    Raise `NoSuchBucket` for an unknown bucket, or `CommandError` if it is in another region.
+    """
     if where is None:
         return verification.Wanted(verification.all_buckets(region), "", depth, rate)
     name, _, prefix = where.partition("/")
@@ -71,7 +74,7 @@ def _wanted(where: str | None, region: str, depth: Depth, rate: int | None) -> v
 
 
 def _rate(text: str) -> int:
-    """An argparse type."""
+    """Parse the `--rate` argument into bytes per second."""
     try:
         value: int = option_kinds.size(1, 1 << 50).parse(text)
     except ValueError as error:

@@ -51,7 +51,7 @@ class Command(AnvilCommand):
 
 
 def _as_json(told: Told) -> str:
-    """Bookmarks too: whoever keeps their token goes on from there, however long nothing happened."""
+    """Format an event as JSON. Bookmarks are included, so that a consumer can resume after a long idle period."""
     return json.dumps({"type": told.kind, "token": told.token, **told.data}, separators=(",", ":"), ensure_ascii=False)
 
 
