@@ -1,3 +1,6 @@
-"""The processes of a node: supervisor, workers, steward; each builds its object graph in one readable function."""
+"""The processes of a node: the supervisor, the workers that serve requests, and the steward that runs background jobs.
+
+Each process assembles its components in a single function.
+"""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The job with which one steward of the region delivers the access logs that all processes have recorded."""
+"""The periodic job that delivers the access logs of all processes. One steward in the region runs it at a time."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""The console's way to objects: requests to the S3 gateway of its own process, as if a client had sent them.
-
-Must not know: who asks and what for.
-"""
+"""Gives the console access to objects by sending ordinary S3 requests to the gateway in the same process."""
 
 from __future__ import annotations
 
@@ -16,19 +13,19 @@ from anvil_site.node.state.primary_store import find_layout
 from control.objects.port import StoreAccess, StoreReply, StoreRequest, StoreSilent
 
 TIMEOUT_SECONDS = 60.0
-"""A person waits for the page, and others wait for the thread."""
+"""The timeout for a request, during which a user is waiting and a console thread is occupied."""
 MAX_REPLY_BYTES = 16 * 1024 * 1024
-"""A listing of 1,000 keys has up to 4 MiB. Contents of objects go to browsers by themselves."""
+"""The maximum response size. A listing of 1,000 keys takes up to 4 MiB, and browsers fetch object content directly."""
 
 Gateway = Callable[[Any, Any, Any], Any]
 
 
 def store_access(gateway: Gateway, node: RunningNode, options: Options) -> StoreAccess:
-    """Call on the event loop that `gateway` belongs to."""
+    """Return the console's handle for sending requests to `gateway`. Call this in the gateway's event loop."""
     loop = asyncio.get_running_loop()
 
     def send(request: StoreRequest) -> StoreReply:
-        """From any thread but the loop's own."""
+        """Send a request and wait for its response. This must not be called from the event loop's thread."""
         answered = asyncio.run_coroutine_threadsafe(_exchange(gateway, request), loop)
         try:
             return answered.result(TIMEOUT_SECONDS)

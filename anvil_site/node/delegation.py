@@ -1,4 +1,4 @@
-"""Connects background work to the gateway's write path, and records access logs for both kinds of process."""
+"""Connects background jobs to the gateway's write path, and sets up access logging for workers and the steward."""
 
 from __future__ import annotations
 

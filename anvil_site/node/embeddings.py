@@ -1,4 +1,4 @@
-"""Vectors of indexed documents: by the server or the model that the operator has named, and none without one."""
+"""Sets up the embedding of indexed documents, if an embedding server or local model is configured."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def embeddings_of(options: Options) -> Embedder | None:
 
 @contextmanager
 def embedding(options: Options, pool: MetadataPool) -> Iterator[tuple[list[PeriodicJob], list[TaskKind]]]:
-    """What removes the vectors of deleted text indexes, and what makes vectors."""
+    """Yield the jobs and task kinds that embed documents and remove the vectors of deleted text indexes."""
     remains = DocumentVectors(pool, options.embeddings_model).remove_remains
     jobs = [PeriodicJob("embeddings-of-deleted-indexes", remains, REMAINS_EVERY_SECONDS, UNCHANGED_REST_SECONDS)]
     embeddings = embeddings_of(options)

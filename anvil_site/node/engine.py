@@ -1,4 +1,4 @@
-"""The engine of one process, opened and closed in order: metadata, stores, coding, `ObjectStore` on top."""
+"""Opens and closes the storage engine of a process: metadata, stores, erasure coding and the `ObjectStore`."""
 
 from __future__ import annotations
 
@@ -56,21 +56,22 @@ class Engine:
     metadata: Metadata
     own_stores: LocalTransport
     transport: ShardTransport
-    """To all stores of the region; to the same as `own_stores` where the node is alone by its options."""
+    """The transport to all stores of the region. On a standalone node it is `own_stores`."""
     objects: ObjectReader
-    """The gateway and the native API get the writing half from `dataplane.objects.store.writable`."""
+    """Read access to objects. The gateway and native API get write access from `dataplane.objects.store.writable`."""
     stores: StoreWatch
     know_peers: KnowPeers
-    """To be told which nodes of the region live, at first and whenever that changes."""
+    """The callback that must be given the region's live nodes, initially and after every change."""
 
 
 @asynccontextmanager
 async def open_engine(
     options: Options, node: RunningNode, *, pool_size: int, buckets_of: BucketsOf | None = None
 ) -> AsyncIterator[Engine]:
-    """Closing waits for commits and shards that are under way. `pool_size`: connections to the regional database.
+    """Open the engine with `pool_size` connections to the regional database.
 
-    A worker passes `buckets_of`, its own lookup of a tenant's buckets. Only a worker uses the read replica.
+    Closing waits for in-flight commits and shard writes. A worker passes `buckets_of`, its own lookup of a tenant's
+    buckets. Only workers use the read replica.
     """
     metadata = MetadataStore(
         urls_by_alias(options)[REGIONAL_ALIAS],
@@ -140,13 +141,13 @@ def buckets_in(region: str) -> BucketsOf:
 
 
 def _beside_database(options: Options, node: RunningNode) -> int | None:
-    """The number of the store in whose directory the embedded database lies; None where there is none."""
+    """Return the number of the store that holds the embedded database, or None if there is none."""
     root = str(find_layout(options.storage_paths).root)
     return next((store.number for store in node.stores if node.embedded_database and store.path == root), None)
 
 
 def _directories(options: Options, node: RunningNode) -> list[tuple[StoreRecord, StoreDirectory]]:
-    """Each store with its files. They leave room for the embedded database and its mirrors."""
+    """Return each store with its directory, configured to reserve space for the embedded database and its mirrors."""
     root = find_layout(options.storage_paths).root
     others = [path for path in options.storage_paths if path != root and options.embedded_database_mirrors != "off"]
     reserve = reserves_by_device(root, others) if node.embedded_database else {}

@@ -1,8 +1,4 @@
-"""What a command opens to look at a node's data itself: metadata, stores, keys. It writes nothing, and whether the node
-runs or not makes no difference to it.
-
-Must not know: what is looked for.
-"""
+"""Gives commands read-only access to a node's metadata, stores and keys, whether or not the node is running."""
 
 from __future__ import annotations
 
@@ -43,24 +39,24 @@ from dataplane.transport.region import RegionTransport
 
 POOL_SIZE = 4
 LOOK_SECONDS = 10.0
-"""How long the node may take to say who lives: one that has just started finds out first."""
+"""The timeout for fetching the cluster membership, which a newly started node must discover first."""
 
 
 class NotReadableError(Exception):
-    """A store cannot be looked into by this account. `str()` says which and what to do."""
+    """This account cannot read a store. The message gives the path and the remedy."""
 
 
 @dataclass(frozen=True, slots=True)
 class Inspection:
     pool: MetadataPool
     transport: ShardTransport
-    """To the stores of this node, and to those of others where the node here runs and knows them."""
+    """The transport to the local stores and, if the local node is running, to those of its peers."""
     envelope: Envelope
 
 
 @asynccontextmanager
 async def open_inspection(options: Options, stores: Sequence[StoreRecord]) -> AsyncIterator[Inspection]:
-    """`stores` as `local_stores` finds them. Raises `MetadataUnavailable`."""
+    """Open the metadata and the `stores` returned by `local_stores`. May raise `MetadataUnavailable`."""
     pool = MetadataPool(urls_by_alias(options)[REGIONAL_ALIAS], size=POOL_SIZE, prepare=options.prepared_statements)
     own = LocalTransport([(store, StoreDirectory(store.number, Path(store.path), store.id)) for store in stores])
     region = await _region(options, own)
@@ -75,7 +71,10 @@ async def open_inspection(options: Options, stores: Sequence[StoreRecord]) -> As
 
 
 async def _region(options: Options, own: LocalTransport) -> RegionTransport | None:
-    """None where the node here runs alone, or not at all: who lives is known to it only."""
+    """Return a transport to the region's stores, or None if the local node is standalone or stopped.
+
+    Only a running node knows which peers are alive.
+    """
     try:
         node = read_running_node(find_layout(options.storage_paths))
         if not node.cluster_addresses:
@@ -94,9 +93,9 @@ async def _region(options: Options, own: LocalTransport) -> RegionTransport | No
 
 
 def local_stores(options: Options) -> list[StoreRecord]:
-    """The stores of STORAGE_PATH with their numbers, those too whose drive is away. Over Django's connection.
+    """Return the records of the stores in STORAGE_PATH, including those whose drive is unavailable.
 
-    Raises `NotReadableError`.
+    This uses Django's database connection. Raise `NotReadableError` if this account cannot read a store.
     """
     numbers = {store.id: store for store in nodes.stores_of(options.region)}
     known = _known_stores(find_layout(options.storage_paths))
@@ -114,7 +113,7 @@ def local_stores(options: Options) -> list[StoreRecord]:
 
 
 def stores_away(stores: Sequence[StoreRecord]) -> dict[int, str]:
-    """Those whose drive is not there or is another's, and why."""
+    """Return the reason for each store whose drive is missing or belongs to another store, by store number."""
     away = {}
     for store in stores:
         try:
@@ -136,14 +135,14 @@ def _store_id(path: Path) -> str:
 
 
 def _require_readable(path: Path) -> None:
-    """Shards that may not be read would all count as lost."""
+    """Raise `NotReadableError` if the store is not readable, because all its shards would appear to be lost."""
     for directory in (path, path / SHARDS_DIRECTORY):
         if directory.is_dir() and not os.access(directory, os.R_OK | os.X_OK):
             raise NotReadableError(f"{directory} cannot be read: run the command as the account that runs the node.")
 
 
 def _known_stores(layout: Layout) -> dict[str, str]:
-    """Store ids by path, as the node remembers them; only paths whose drive is away depend on it."""
+    """Return the node's recorded store ids by path, which identify stores whose drive is unavailable."""
     try:
         return {str(path): str(store_id) for path, store_id in json.loads(layout.known_stores.read_bytes()).items()}
     except (OSError, ValueError, AttributeError):

@@ -1,4 +1,4 @@
-"""The lifecycle job of this node: its rules lie in the global database, what they are about in the regional one."""
+"""Sets up the lifecycle job, which applies rules from the global database to objects in the regional database."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from dataplane.metadata.versions.expiry import ExpiryRows
 
 
 class RegionRules:
-    """`dataplane.jobs.cleanup.lifecycle.BucketRules`."""
+    """Reads the rules of the region's buckets. Implements `dataplane.jobs.cleanup.lifecycle.BucketRules`."""
 
     def __init__(self, region: str) -> None:
         self._region = region

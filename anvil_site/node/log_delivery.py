@@ -1,4 +1,4 @@
-"""Brings the log lines of this node's processes to the regional database, where the console of any node shows them."""
+"""Copies this node's log lines to the regional database, so that the console on any node can show them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _SHOWN_ELSEWHERE: Final = ("timestamp", "process", "level", "message", "pid")
 
 
 class LogDelivery:
-    """One per node. Asks the database nothing while nothing is logged."""
+    """The per-node job that delivers spooled log lines. It runs no queries while nothing is logged."""
 
     def __init__(self, rows: LogRows, node: str, directory: Path) -> None:
         self._rows = rows
@@ -32,7 +32,7 @@ class LogDelivery:
         return PeriodicJob("log-lines", self.run, EVERY_SECONDS)
 
     async def run(self) -> None:
-        """Lines of before the last time; they are there twice if the process dies right after."""
+        """Store the lines that the previous run set aside. A crash just afterwards can cause duplicates."""
         lines = await asyncio.to_thread(lambda: [line for raw in taken_lines(self._directory) if (line := read(raw))])
         try:
             for start in range(0, len(lines), AT_ONCE):
@@ -45,7 +45,7 @@ class LogDelivery:
 
 
 def read(raw: bytes) -> LogLine | None:
-    """None for a line that a full drive or a crash cut off."""
+    """Parse a JSON log line. Return None if it is malformed, such as when a crash or full drive truncated it."""
     try:
         found: dict[str, Any] = json.loads(raw.replace(b"\\u0000", b"\\ufffd"))
         return LogLine(

@@ -1,4 +1,7 @@
-"""Notifications of this node: configurations and webhooks lie in the global database, events in the regional one."""
+"""Sets up bucket notifications.
+
+Configurations and webhooks are in the global database, and events in the regional one.
+"""
 
 from __future__ import annotations
 
@@ -22,12 +25,12 @@ from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.tasks.registry import PeriodicJob, TaskKind
 
 SETTLE_SECONDS = 10.0
-"""Where no steward comes to it for so long, nobody waits any longer."""
+"""The maximum time to wait for a steward to process the pending events."""
 LOOK_EVERY_SECONDS = 0.1
 
 
 class RegionSubscriptions:
-    """`dataplane.jobs.notifications.Subscriptions`."""
+    """Reads the region's notification configurations. Implements `dataplane.jobs.notifications.Subscriptions`."""
 
     def __init__(self, region: str) -> None:
         self._region = region
@@ -40,14 +43,14 @@ class RegionSubscriptions:
 
 
 class OpenedWebhooks:
-    """`dataplane.jobs.notify_webhook.Webhooks`."""
+    """Loads webhooks with their secrets decrypted. Implements `dataplane.jobs.notify_webhook.Webhooks`."""
 
     async def webhook(self, webhook_id: int) -> Webhook | None:
         return await in_thread(open_webhook, webhook_id, installed().key_ring)
 
 
 class WebhookDesk:
-    """`dataplane.ports.WebhookDesk`."""
+    """Looks up webhooks and remotes, and queues tasks for them. Implements `dataplane.ports.WebhookDesk`."""
 
     def __init__(self, pool: MetadataPool) -> None:
         self._database = pool
@@ -79,7 +82,7 @@ class WebhookDesk:
 
 @contextmanager
 def delivery(options: Options, pool: MetadataPool, keeper: LeaseKeeper) -> Iterator[tuple[PeriodicJob, TaskKind]]:
-    """What makes messages for the region, and what sends them."""
+    """Yield the job that creates the region's notification messages, and the task kind that sends them."""
     notify = NotifyWebhook(OpenedWebhooks())
     try:
         job = Notifications(NotificationRows(pool), RegionSubscriptions(options.region))

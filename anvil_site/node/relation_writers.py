@@ -1,4 +1,4 @@
-"""Who keeps watches of relationships waiting: an open transaction in the global database."""
+"""Monitors open transactions in the global database that delay relationship watches."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A bucket at a remote: finds replicas and changes their attributes with ordinary S3 requests."""
+"""Finds and updates the replicas in a remote bucket with ordinary S3 requests."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ from dataplane.metadata.versions.version_ids import created_of
 from s3gateway.operations.links import LINK
 
 _LISTED_AT_ONCE: Final = 200
-"""A page of this many versions with the longest keys fits the limit for a response."""
+"""The page size of version listings, which fits the response size limit even with the longest keys."""
 _NO_ACLS: Final = ("AccessControlListNotSupported", "NotImplemented")
 
 
 class S3Bucket:
-    """Implements `dataplane.jobs.replication_remote.RemoteBucket`."""
+    """A replication destination in a remote S3 store. Implements `dataplane.jobs.replication_remote.RemoteBucket`."""
 
     def __init__(self, requests: BucketRequests) -> None:
         self._requests = requests

@@ -18,12 +18,12 @@ from dataplane.jobs.replication_attempt import DestinationDownError
 from dataplane.lifecycle.replication import ReplicationRule
 
 REST_SECONDS: Final = 3.0
-"""An endpoint that did not answer is left alone for this long, so that not every key waits for its own timeout."""
+"""The time for which an unresponsive endpoint is skipped, so that each key does not wait for its own timeout."""
 _MAX_RESTING: Final = 1000
 
 
 class RemoteCopies:
-    """Implements `dataplane.jobs.replication_key.Remotes`."""
+    """Opens the remote buckets that replication rules name. Implements `dataplane.jobs.replication_key.Remotes`."""
 
     def __init__(self) -> None:
         self._stores: RemoteStores | None = None

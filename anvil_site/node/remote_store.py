@@ -28,9 +28,9 @@ from dataplane.transport.name_lookup import LastingResolver
 
 CONNECT_SECONDS: Final = 5.0
 SILENCE_SECONDS: Final = 120.0
-"""A store may take its time to put parts together."""
+"""The read timeout, which allows a store time to complete a multipart upload."""
 SLOWEST_BYTES_PER_SECOND: Final = 64 << 10
-"""What sends slower is given up."""
+"""The minimum upload rate that a request's overall timeout allows for."""
 _MAX_ANSWER_BYTES: Final = 1 << 20
 _PIECE_BYTES: Final = 256 << 10
 _OWN_HEADERS: Final = ("Accept", "Accept-Encoding", "User-Agent", "Content-Type")
@@ -39,11 +39,11 @@ Pieces = AsyncGenerator[bytes | memoryview, None]
 
 
 class Unreachable(Exception):
-    """The endpoint does not answer."""
+    """The remote endpoint did not respond."""
 
 
 class RemoteRefused(Exception):
-    """The endpoint answers with an error."""
+    """The remote endpoint returned an error response."""
 
     def __init__(self, status: int, code: str, message: str) -> None:
         super().__init__(f"{code}: {message}" if message else code)
@@ -98,7 +98,7 @@ def proxy_for(url: URL) -> str | None:
 
 
 class RemoteStores:
-    """One per process, made within its loop."""
+    """The HTTP client for remote S3 stores. Create one per process, in its event loop."""
 
     def __init__(self) -> None:
         self._names = LastingResolver()
@@ -125,8 +125,10 @@ class RemoteStores:
         body: bytes | Pieces = b"",
         size: int | None = None,
     ) -> Answer:
-        """`path` is `/bucket/key`, as people write it. `size`: of a body that comes in pieces. Raises `Unreachable`,
-        `RemoteRefused`."""
+        """Send a signed S3 request and return the response, or raise `Unreachable` or `RemoteRefused`.
+
+        `path` is the unencoded `/bucket/key`. `size` is the length of a streamed body.
+        """
         base = URL(endpoint.url)
         target, written = encoded_path(base.path.rstrip("/") + path), encoded_query((query or {}).items())
         length = len(body) if isinstance(body, bytes) else size or 0
@@ -178,7 +180,7 @@ def _cause(error: Exception) -> str:
 
 
 class _Sent:
-    """A body in pieces, and what it failed with: aiohttp tells only that something did."""
+    """A streamed request body that records its own exception, because aiohttp does not report the cause."""
 
     def __init__(self, pieces: Pieces) -> None:
         self._pieces = pieces

@@ -23,7 +23,7 @@ from dataplane.objects.checksums import can_be, of_parts
 from s3gateway.delegation.inert_metadata import inert_metadata
 
 LARGE_BYTES: Final = 1 << 20
-"""From this size on, it is worth a request to ask whether another Anvil has the version already."""
+"""The minimum size at which it is worth checking whether a remote Anvil already has the version."""
 _MD5: Final = re.compile("[0-9a-f]{32}")
 _HEADERS: Final = {
     "content_type": "content-type",
@@ -127,7 +127,7 @@ def _follows_from_parts(source: ObjectVersion) -> bool:
 
 
 async def _completed_version(requests: BucketRequests, attempt: Attempt, answer: Answer) -> str:
-    """Return the new version's id. A store that sends its headers before a slow completion ends cannot name it."""
+    """Return the new version's id, looking it up if the store sent its headers before a slow completion finished."""
     if version_id := answer.headers.get(VERSION_ID):
         return version_id
     for named in (attempt.replica_id, None):
@@ -157,7 +157,7 @@ def _proof(etag: str, checksum: Checksum | None) -> dict[str, str]:
 
 
 def _sent(checksum: Checksum | None) -> Checksum | None:
-    """Leave out CRC64NVME, which a store either computes by default or does not know."""
+    """Return the checksum to send. CRC64NVME is omitted, as stores either compute it by default or lack support."""
     return None if checksum is None or checksum.algorithm is ChecksumAlgorithm.CRC64NVME else checksum
 
 

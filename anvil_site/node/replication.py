@@ -1,4 +1,4 @@
-"""Replication of the region's buckets: its rules lie in the global database, versions in the regional one."""
+"""Sets up bucket replication, with rules from the global database and versions from the regional database."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from dataplane.tasks.registry import PeriodicJob, TaskKind
 
 
 class RegionBuckets:
-    """Implements `dataplane.jobs.replication_key.ReplicatedBuckets`."""
+    """Looks up the region's replicated buckets. Implements `dataplane.jobs.replication_key.ReplicatedBuckets`."""
 
     def __init__(self, region: str) -> None:
         self._region = region

@@ -1,1 +1,1 @@
-"""What a node knows of the other nodes, and tells them."""
+"""Cluster membership, peer discovery and communication between nodes."""

@@ -1,6 +1,6 @@
-"""The port for peers: one UDP socket for gossip and one TCP socket for shards, with the same number.
+"""Binds the cluster port: a UDP socket for gossip and a TCP socket for shards, with the same port number.
 
-Bound by the supervisor; the steward inherits the first, the workers the second. Must not know what is said there.
+The supervisor binds both. The steward inherits the UDP socket, and the workers inherit the TCP socket.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from gossip.addresses import ClusterAddress, address_of
 
 _VARIABLE = "CLUSTER_LISTEN_ADDR"
 _TRIES = 20
-"""To find a number that both kinds of socket have free, where any will do."""
+"""The number of attempts to find an ephemeral port that is free for both UDP and TCP."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,11 +26,11 @@ class ClusterPort:
     shards: Listening
     gossip: socket.socket
     told: tuple[ClusterAddress, ...]
-    """The addresses for peers, best first."""
+    """The addresses advertised to peers, in order of preference."""
 
 
 def open_cluster_port(listen: ClusterAddress, public: Sequence[ClusterAddress]) -> ClusterPort:
-    """Raises `CannotBind`."""
+    """Bind the gossip and shard sockets. Raise `CannotBind` on failure."""
     for tries_left in reversed(range(_TRIES)):
         shards = bind(Address(listen.host, listen.port), _VARIABLE)
         port = shards.address.port
@@ -67,7 +67,7 @@ def _reached_at(listen: ClusterAddress, port: int) -> tuple[ClusterAddress, ...]
 
 
 def _own_address(family: socket.AddressFamily) -> str:
-    """The address that this machine has towards the rest of the world; of its first interface where it has no route."""
+    """Return the source address of the default route, or that of the first interface if there is no route."""
     far_away = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}[family]  # RFC 5737, RFC 3849
     with socket.socket(family, socket.SOCK_DGRAM) as probe:
         try:

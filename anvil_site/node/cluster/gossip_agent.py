@@ -1,6 +1,6 @@
-"""The steward's part in the cluster: the agent with what the node's options, keys and stores say of it.
+"""Runs the gossip agent in the steward, configured from the node's options, keys and stores.
 
-Only imported where there is a CLUSTER_SECRET: QUIC takes a while. Must not know: how members are found and watched.
+This module is imported only if CLUSTER_SECRET is set, because the QUIC library is slow to load.
 """
 
 from __future__ import annotations
@@ -49,14 +49,14 @@ logger = logging.getLogger(__name__)
 
 TELL_EVERY_SECONDS = 30.0
 REMEMBER_EVERY_SECONDS = 5.0
-"""Where they have changed."""
+"""The interval at which member addresses are saved, if they have changed."""
 COUNT_EVERY_SECONDS = 5.0
 WATCH_AGAIN_SECONDS = 30.0
 MAX_REMEMBERED = 64
-"""Members whose addresses outlive the node's own restart; one that answers is enough."""
+"""The maximum number of member addresses saved across restarts. One reachable member is enough to rejoin."""
 _COUNTERS = {"bytes": metrics.GOSSIP_BYTES, "refused": metrics.GOSSIP_REFUSED, "changes": metrics.GOSSIP_CHANGES}
 _STEPS = 100
-"""Free space is told by the hundredth: each change goes to everybody."""
+"""The number of steps to which free space is rounded, because every change is gossiped to all members."""
 
 
 @asynccontextmanager
@@ -69,9 +69,9 @@ async def open_cluster(
     gossip_fd: int,
     stop: asyncio.Event,
 ) -> AsyncIterator[Sequence[PeriodicJob]]:
-    """Keeps `membership` up to date; yields the work that goes with it.
+    """Run the gossip agent, keep `membership` up to date, and yield the related periodic jobs.
 
-    The agent runs until `stop`, and then says goodbye at once: peers must not wait for this node while it drains.
+    The agent leaves the cluster as soon as `stop` is set, so that peers do not wait for this node while it drains.
     """
     layout = find_layout(options.storage_paths)
     feed, remembered = MembershipFeed(), RememberedMembers(layout)
@@ -120,7 +120,9 @@ async def open_cluster(
 
 
 async def _registered(node: RunningNode, tell: Callable[[View], None]) -> RegisteredNodes:
-    """It has looked already: workers serve with those whom the first try to join reaches."""
+    """Return the source of registered nodes after its first lookup, because workers start serving with the peers that
+    the first join attempt reaches.
+    """
     registered = RegisteredNodes(node.region, node.node_id, tell)
     with contextlib.suppress(Error):
         await registered.look(lambda: None)
@@ -128,7 +130,7 @@ async def _registered(node: RunningNode, tell: Callable[[View], None]) -> Regist
 
 
 def _watched(options: Options, node: RunningNode, clusters: Sequence[str]) -> Sequence[LocalNetwork | EndpointSlices]:
-    """The sources that have to look out for nodes themselves. `clusters`: public names of the secrets."""
+    """Return the enabled mDNS and Kubernetes discovery sources. `clusters` lists the public names of the secrets."""
     watched: list[LocalNetwork | EndpointSlices] = []
     # Where the database is the node's own, nobody can share it: it is found only by who is told of it.
     if options.enable_mdns and not node.embedded_database:
@@ -140,7 +142,7 @@ def _watched(options: Options, node: RunningNode, clusters: Sequence[str]) -> Se
 
 
 async def _watch(source: LocalNetwork | EndpointSlices, on_found: Callable[[], None]) -> None:
-    """What comes from outside may be anything, and must not end the node's other work."""
+    """Run a discovery source and restart it on any error, so that bad external input cannot stop other work."""
     while True:
         try:
             return await source.run(on_found)
@@ -150,7 +152,7 @@ async def _watch(source: LocalNetwork | EndpointSlices, on_found: Callable[[], N
 
 
 def _named(options: Options) -> Sequence[ClusterAddress]:
-    """What the operator says."""
+    """Return the seed addresses from BOOTSTRAP_ADDRS and CLUSTER_DNS_NAME."""
     if options.cluster_dns_name is None:
         return options.bootstrap_addrs
     return (*options.bootstrap_addrs, ClusterAddress("dns", options.cluster_dns_name, options.cluster_listen.port))
@@ -166,7 +168,7 @@ async def _with_space(said: Metadata, transport: LocalTransport) -> Metadata:
 
 
 class RememberedMembers:
-    """A source: where members were when this node last ran."""
+    """A discovery source that saves the members' addresses across restarts of this node."""
 
     def __init__(self, layout: Layout) -> None:
         self._path = layout.known_members
@@ -198,7 +200,7 @@ class RememberedMembers:
 
 
 class GossipCounts:
-    """Adds what the agent has counted to the node's metrics."""
+    """Exports the gossip agent's counters to the node's metrics."""
 
     def __init__(self, agent: Agent) -> None:
         self._agent = agent

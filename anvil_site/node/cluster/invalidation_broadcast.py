@@ -1,7 +1,7 @@
-"""Tells all nodes by gossip what was changed, so that their workers forget it.
+"""Broadcasts cache invalidations to the workers of all nodes by gossip.
 
-The database tells them too, and what it says counts: this is for those that cannot hear it, and would go on for up to a
-second. So nothing here is sure to arrive, and what is too much is left out. Must not know what a notice means.
+Database notifications are authoritative. The broadcast helps workers that cannot receive them and would otherwise use
+stale entries for up to a second. Delivery is therefore best effort, and excess notices are dropped.
 """
 
 from __future__ import annotations
@@ -18,9 +18,12 @@ from anvil_site.node.processes.running_node import read_running_node
 
 MAX_NOTICE_BYTES = 256
 MAX_WAITING = 256
-"""Notices; at the pace below they are told within two seconds or so, and by then the database has told them."""
+"""The maximum number of queued notices.
+
+Sending them takes about two seconds, by which time the database has delivered the changes anyway.
+"""
 PAUSE_SECONDS = 0.1
-"""Between broadcasts of a node: many changes at once must not crowd out the news of who lives."""
+"""The minimum interval between a node's broadcasts, so that invalidations cannot crowd out membership updates."""
 
 Tell = Callable[[str], None]
 
@@ -30,7 +33,10 @@ def _path(socket_dir: str) -> Path:
 
 
 def teller(layout: Layout) -> Tell:
-    """Hands a notice to the steward of the node that serves from there, if one does. From any thread and process."""
+    """Return a function that sends a notice to the local steward, if it is running.
+
+    Any thread or process may call it.
+    """
 
     def tell(notice: str) -> None:
         with contextlib.suppress(OSError, ValueError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as steward:
@@ -41,10 +47,13 @@ def teller(layout: Layout) -> Tell:
 
 
 class ChangeNews:
-    """Of the steward: what the node's processes say goes to its own workers and to all other nodes."""
+    """The steward's relay, which batches invalidations from local processes for its workers and all other nodes."""
 
     def __init__(self, socket_dir: str, broadcast: Callable[[bytes], None], limit_bytes: int) -> None:
-        """`broadcast` takes what `unpacked` reads, of at most `limit_bytes`: more than `MAX_NOTICE_BYTES`."""
+        """Create the relay.
+
+        `broadcast` receives payloads for `unpacked` of at most `limit_bytes`, which must exceed `MAX_NOTICE_BYTES`.
+        """
         self._path = _path(socket_dir)
         self._broadcast = broadcast
         self._limit_bytes = limit_bytes
@@ -92,5 +101,5 @@ class ChangeNews:
 
 
 def unpacked(payload: bytes) -> Sequence[str]:
-    """The notices of a broadcast. Of a later version they may be anything."""
+    """Split a broadcast payload into notices. A newer version may send notices in an unknown format."""
     return payload.decode(errors="replace").splitlines()

@@ -1,7 +1,7 @@
-"""What one process of a node knows of the cluster, in the words of the engine.
+"""Tracks cluster membership in one process and presents it to the storage engine as a set of peers.
 
-The steward hears it from the agent, a worker from the steward (`membership_feed`). A node without CLUSTER_SECRET is a
-cluster of its own. Must not know: how members are found.
+The steward receives membership from the gossip agent, and workers receive it from the steward through
+`membership_feed`. A node without CLUSTER_SECRET is a single-node cluster.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ OnPeers = Callable[[Mapping[str, Peer]], None]
 
 
 def must_wait(options: Options) -> str:
-    """Why the node is not ready before it has reached another one; "" where it may be alone.
+    """Return the reason why the node must reach a peer before it is ready, or "" if it may start alone.
 
-    It may where it was told of none, is the first, or has been a member before: a cluster that was switched off as a
-    whole has to come up again, in whatever order.
+    It may start alone if it has no seeds, is the first node, or has been a member before. This lets a fully stopped
+    cluster restart in any order.
     """
     is_told = options.bootstrap_addrs or options.cluster_dns_name or options.cluster_kubernetes_selector
     if options.cluster_secret is None or not is_told or options.init_cluster:
@@ -33,29 +33,34 @@ def must_wait(options: Options) -> str:
 
 
 def unheard(options: Options) -> str:
-    """Why a worker is not ready before it was told who lives: it would look for shards in vain."""
+    """Return the reason why a worker is not ready before its first membership view, or "" if it needs none.
+
+    Without the view it could not find remote shards.
+    """
     return must_wait(options) or (
         "" if options.cluster_secret is None else "the steward has not reported the cluster members yet"
     )
 
 
 class Membership:
-    """Alone until `show` says otherwise."""
+    """A process's view of the cluster. It contains only the local node until `show` is called."""
 
     def __init__(self, waiting: str = "") -> None:
-        """`waiting`: why the node must not serve before the first view comes."""
+        """Create the view. `waiting` is the reason, if any, why the node must not serve before the first update."""
         self.waiting = waiting
         self.peers: Mapping[str, Peer] = {}
         self.states: Mapping[str, int] = {"alive": 1}
-        """How many members are in each state, the node itself too."""
+        """The number of members in each state, including this node."""
         self.apart = 0
-        """How many nodes of the region live and are not reached."""
+        """The number of nodes in the region that are alive but unreachable."""
         self._listeners: list[OnPeers] = []
         self._heard = False
 
     def subscribe(self, on_peers: OnPeers) -> None:
-        """`on_peers` gets the nodes of the same region but this one, by their ids: with the first view, which says
-        whether there are any, and whenever they change."""
+        """Register a callback for the other nodes of the region, by id.
+
+        It is called for the first view, even if there are no peers, and after every change.
+        """
         self._listeners.append(on_peers)
         if self._heard:
             on_peers(self.peers)
@@ -80,6 +85,6 @@ class Membership:
 
 
 def _peer(member: SeenMember) -> Peer:
-    """Shards go over TCP to the port that gossip has for UDP."""
+    """Convert a member to a peer, whose TCP port for shards has the same number as its UDP gossip port."""
     addresses = tuple((address.host, address.port) for address in known_addresses(member.addresses))
     return Peer(member.node_id, addresses, suspect=member.state == "suspect")

@@ -1,8 +1,7 @@
-"""Carries what the steward hears to the node's other processes, over a unix socket: a line for each view of the
-cluster, and one for each word of changes.
+"""Streams membership views and cache invalidations from the steward to the node's other processes.
 
-Who listens gets the present view at once and all that comes later. Nothing is ever said in the other direction. Must
-not know: what a view is good for, and what a change means.
+The feed is one-way, over a Unix socket, with one line for each view or batch of invalidations. A subscriber receives
+the current view immediately, followed by all updates.
 """
 
 from __future__ import annotations
@@ -21,12 +20,12 @@ from gossip.view import View, load_view
 logger = logging.getLogger(__name__)
 
 MAX_LINE_BYTES = 4 << 20
-"""A member takes some 300 bytes, and a kilobyte at most; there are 1024 of them at most."""
+"""The maximum line length. A view has at most 1024 members, each of about 300 bytes and at most a kilobyte."""
 MAX_LISTENERS = 512
-"""Workers, and commands that look."""
+"""The maximum number of subscribed workers and commands."""
 _CHANGED = b'{"changed":'
 RETRY_SECONDS = 0.25
-"""While the steward starts again."""
+"""The delay between connection attempts while the steward restarts."""
 
 
 def feed_path(socket_dir: str) -> Path:
@@ -34,7 +33,7 @@ def feed_path(socket_dir: str) -> Path:
 
 
 class MembershipFeed:
-    """Of the steward."""
+    """The server side of the feed, which runs in the steward."""
 
     def __init__(self) -> None:
         self._line = b""
@@ -77,7 +76,10 @@ class MembershipFeed:
 
 
 async def follow(path: Path, show: Callable[[View], None], changed: Callable[[str], None]) -> None:
-    """Shows every view and tells every change until cancelled. While the steward is away the last view counts."""
+    """Pass each view to `show` and each invalidation to `changed`, until cancelled.
+
+    While the steward is unavailable, the last view remains in effect.
+    """
     while True:
         with contextlib.suppress(OSError):
             reader, writer = await asyncio.open_unix_connection(path, limit=MAX_LINE_BYTES)
@@ -96,7 +98,10 @@ async def follow(path: Path, show: Callable[[View], None], changed: Callable[[st
 
 
 def look(path: Path, timeout_seconds: float) -> View:
-    """The present view, for a command. Raises OSError where none comes, ValueError where it is of another version."""
+    """Fetch the current view for a command.
+
+    Raise OSError if none arrives, or ValueError if its format is incompatible.
+    """
     with socket.socket(socket.AF_UNIX) as steward:
         steward.settimeout(timeout_seconds)
         steward.connect(str(path))

@@ -1,7 +1,4 @@
-"""Shards between nodes: what the engine needs to reach the stores of others, and what serves ours to them.
-
-Both exist only where a cluster's secret is given. Must not know: how peers are found.
-"""
+"""Sets up the client and server for shard transfers between nodes. Both exist only if CLUSTER_SECRET is set."""
 
 from __future__ import annotations
 
@@ -25,26 +22,30 @@ from dataplane.transport.seen_nonces import SeenNonces
 KnowPeers = Callable[[Mapping[str, Peer]], None]
 
 _DEAD_AFTER = {socket.TCP_KEEPIDLE: 30, socket.TCP_KEEPINTVL: 10, socket.TCP_KEEPCNT: 3}
-"""A host that is gone without a word is noticed after a minute; what it was writing here goes then."""
+"""TCP keepalive settings that detect a dead host after a minute, so that its unfinished writes are discarded."""
 
 
 def region_transport(options: Options, node: RunningNode, own: LocalTransport) -> RegionTransport | None:
-    """Made on the loop it serves; None where the node is alone by its options."""
+    """Create the transport to the region's stores, or return None for a standalone node.
+
+    Call this in the event loop that will use it.
+    """
     keys = _keys(options)
     return None if keys is None else RegionTransport(own, PeerSession(keys, node.node_id))
 
 
 def peer_application(options: Options, node: RunningNode, own: LocalTransport, nonces_fd: int) -> PeerServer:
-    """What peers are answered by; `nonces_fd` is the table that the workers share."""
+    """Create the server for peers' shard requests. `nonces_fd` refers to the nonce table that the workers share."""
     keys = _keys(options)
     assert keys is not None  # else there is no socket for it
     return PeerServer(own, keys, node.node_id, SeenNonces(nonces_fd), step_seconds=EXPIRE_AFTER_SECONDS)
 
 
 def peer_protocol(limits: Limits, listening_fd: int, server: PeerServer) -> type[MuxProtocol]:
-    """HTTP with the bounds of the API, but patient with bodies: a write stays open while its client sends slowly.
+    """Return the protocol class for the peer port, and enable TCP keepalive on its socket to detect dead hosts.
 
-    Also makes the connections of the socket notice when a peer's host is gone.
+    It has the API's connection limit but its own body timeout, because a shard write stays open while its client
+    uploads slowly.
     """
     with socket.socket(fileno=os.dup(listening_fd)) as listening:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

@@ -1,6 +1,6 @@
-"""Where nodes of other regions answer, by the global database: for redirects, and for requests that are passed on.
+"""Tracks the endpoints of other regions, for redirecting and proxying requests.
 
-A region that has just come up is known here within seconds. Must not know: requests.
+The endpoints are read from the global database, and a new region is discovered within seconds.
 """
 
 from __future__ import annotations
@@ -23,7 +23,10 @@ EVERY_SECONDS = 5.0
 
 
 class RegionEndpoints:
-    """One per process. `urls` is always the same mapping, with what is known now: region -> URLs, the best first."""
+    """A per-process cache of region endpoints.
+
+    `urls` maps each region to its URLs, best first, and is updated in place.
+    """
 
     def __init__(self, region: str) -> None:
         self._region = region
@@ -34,7 +37,7 @@ class RegionEndpoints:
         return self._urls
 
     async def look(self) -> None:
-        """What was known stays where the database does not answer."""
+        """Refresh the endpoints, retaining the cached ones if the database is unavailable."""
         try:
             found = await in_thread(lambda: regions.endpoints(beside=self._region))
         except Error as error:
@@ -45,6 +48,6 @@ class RegionEndpoints:
         self._urls.update(found)
 
     async def run(self, changes: Changes) -> None:
-        """For ever. `changes` of the global database."""
+        """Refresh the endpoints periodically until cancelled. `changes` must track the global database."""
         job = PeriodicJob("see-regions", self.look, EVERY_SECONDS, UNCHANGED_REST_SECONDS)
         await run_periodically(job, asyncio.Event(), changes)

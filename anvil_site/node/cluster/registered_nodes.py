@@ -1,7 +1,7 @@
-"""Finds the nodes of the region that use the same databases: what each registers there says where its peers reach it.
+"""Discovers the other nodes of the region from the addresses that they register in the global database.
 
-Only those that the global database has heard of lately count. The copy of a database that is opened elsewhere must not
-lead a node to those of the original. Must not know: how nodes are joined.
+Only recently seen nodes are used, so that a node running on a copy of the database does not contact the original
+cluster.
 """
 
 from __future__ import annotations
@@ -23,7 +23,10 @@ LOOK_EVERY_SECONDS = 10.0
 
 
 class RegisteredNodes:
-    """A source of addresses to try: those of nodes that are no members yet. Passes each view on with what it knows."""
+    """A discovery source for registered nodes that are not members yet.
+
+    It also adds the unreachable nodes to each membership view.
+    """
 
     def __init__(self, region: str, node_id: str, tell: Callable[[View], None]) -> None:
         self._region = region
@@ -33,7 +36,7 @@ class RegisteredNodes:
         self._members: frozenset[str] = frozenset({node_id})
         self._found: Mapping[str, Sighting] = {}
         self._since: dict[str, datetime] = {}
-        """When each node that was no member had been seen last as that was noticed."""
+        """The last-seen time that each non-member had when it was first found to be missing."""
         self._doubted: frozenset[str] = frozenset()
         self._apart: tuple[str, ...] = ()
 
@@ -48,7 +51,10 @@ class RegisteredNodes:
         self._tell(replace(view, apart=self._apart))
 
     async def look(self, on_found: Callable[[], None]) -> None:
-        """`on_found` is called where there is a node to try that was not there before. Raises django.db.Error."""
+        """Reload the registered nodes, and call `on_found` if there is a new one to contact.
+
+        May raise django.db.Error.
+        """
         before = self._found
         self._found = await in_thread(lambda: nodes.seen_lately(self._region))
         strangers = self._strangers()
@@ -60,8 +66,11 @@ class RegisteredNodes:
         return {node: sighting for node, sighting in self._found.items() if node not in self._members}
 
     def _judge(self, strangers: Mapping[str, Sighting]) -> None:
-        """Who was seen again since it was missed, and is still missing at the next look, lives and is not reached: one
-        that was killed is not seen again, and one that has just started is a member soon."""
+        """Determine which registered nodes are alive but unreachable.
+
+        Such a node has reported to the database since it went missing, and is still not a member at the following
+        check. A killed node does not report again, and a starting node soon becomes a member.
+        """
         self._since = {node: self._since.get(node, sighting.seen_at) for node, sighting in strangers.items()}
         doubted = frozenset(node for node, sighting in strangers.items() if sighting.seen_at > self._since[node])
         apart = tuple(sorted(doubted & self._doubted))

@@ -1,1 +1,1 @@
-"""The drives and stores of a node: watched, replaced, scanned and repaired."""
+"""Monitors, replaces, scans and repairs the drives and stores of a node."""

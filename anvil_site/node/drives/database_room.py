@@ -1,8 +1,8 @@
-"""What is kept free for the embedded database on the drive that it shares with a store.
+"""Reserves free space for the embedded database on the drive that it shares with a store.
 
-On a drive without room PostgreSQL cannot even delete, and does not start again. So shards leave it room, since other
-stores may take shards for long. When rows have used up half of that, nothing is taken that adds any: the rest is for
-the log of changes at its largest, and for deletes. Must not know: objects, settings.
+On a full drive, PostgreSQL can neither delete rows nor restart. Shards therefore leave a reserve, because the database
+keeps growing as long as other stores accept shards. Once half of the reserve is used, requests that add rows are
+rejected. The other half is for the WAL at its maximum size, and for deletions.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from dataplane.transport.local import LocalTransport
 Spaces = Mapping[int, StoreSpace | ShardFailure]
 
 SHARE = 20
-"""One part in so many of the drive, within these bounds."""
+"""The divisor of the drive's size that gives the reserve, which is clamped to `LEAST_BYTES` and `MOST_BYTES`."""
 LEAST_BYTES = 256 << 20
 MOST_BYTES = 8 << 30
 
 
 def kept_bytes(root: Path) -> int:
-    """Of the drive that `root`, the primary store, lies on. Raises OSError."""
+    """Return the size of the reserve on the drive of the primary store `root`. May raise OSError."""
     found = os.statvfs(root)
     return _kept_of(found.f_blocks * found.f_frsize)
 
@@ -44,12 +44,15 @@ def reserves_by_device(root: Path, others: Sequence[Path]) -> dict[int, int]:
 
 
 def largest_log(root: Path) -> str:
-    """`max_wal_size` of the embedded server. Raises OSError."""
+    """Return the `max_wal_size` setting for the embedded server, a quarter of the reserve. May raise OSError."""
     return f"{kept_bytes(root) // 4 >> 20}MB"
 
 
 def room_for_rows(transport: LocalTransport, store: int | None) -> Callable[[], Awaitable[None]]:
-    """What raises `StorageFull` while less than half of what is kept is free on the drive of `store`; None: never."""
+    """Return a check that raises `StorageFull` if less than half of the reserve is free on the drive of `store`.
+
+    If `store` is None, the check always passes.
+    """
 
     def is_full(found: Spaces) -> bool:
         space = found.get(store) if store is not None else None

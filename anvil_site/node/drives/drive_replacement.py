@@ -1,9 +1,8 @@
-"""An empty drive in the place of one that was a store: it becomes that store, and its shards are rebuilt on it.
+"""Gives an empty replacement drive the identity of a failed store, so that its shards are rebuilt there.
 
-Blobs are immutable, so a drive that was replaced and comes back later is harmless. By itself this happens only where a
-mount point shows an empty file system: a plain directory that is empty may be a mount point whose drive is away, and
-filling it would fill the wrong disk. There an operator decides (`stores_replace`).
-Must not know: databases, shards.
+Blobs are immutable, so it is harmless if the old drive returns later. Replacement is automatic only for an empty file
+system at a known mount point. An empty plain directory may be the mount point of an unmounted drive, and writing to it
+would fill the wrong disk, so an operator must confirm it with `stores_replace`.
 """
 
 from __future__ import annotations
@@ -22,11 +21,11 @@ logger = logging.getLogger(__name__)
 
 
 class CannotReplace(Exception):
-    """`str()` says why the drive cannot take the store's place, and what to do."""
+    """The drive cannot replace the store. The message gives the reason and the remedy."""
 
 
 def remember_mounts(paths: Sequence[Path], layout: Layout) -> None:
-    """Keeps which of the paths, all of them stores that work, are mount points; of others nothing changes."""
+    """Record which of the given working stores are mount points. Entries for other paths are left unchanged."""
     known = _read_mounts(layout)
     mounts = {str(path) for path in paths if _is_mount(path)}
     plain = {str(path) for path in paths} - mounts
@@ -36,9 +35,9 @@ def remember_mounts(paths: Sequence[Path], layout: Layout) -> None:
 
 
 def adopt_empty_drive(path: Path, store_id: str, layout: Layout) -> bool:
-    """Makes the empty file system mounted at `path` the store that was there, if one was mounted there before.
+    """Initialize the empty file system at `path` as the store that was previously mounted there.
 
-    False where that is not so; nothing has changed then. Raises OSError.
+    Return False and change nothing if `path` is not empty or not a known mount point. May raise OSError.
     """
     try:
         read_identity(path)
@@ -57,7 +56,10 @@ def adopt_empty_drive(path: Path, store_id: str, layout: Layout) -> bool:
 
 
 def replace_drive(path: Path, store_id: str) -> None:
-    """Makes the empty directory `path` the store `store_id`; does nothing where it is. Raises `CannotReplace`."""
+    """Initialize the empty directory `path` as the store `store_id`, unless it already is that store.
+
+    Raise `CannotReplace` on failure.
+    """
     if not path.is_dir():
         raise CannotReplace(f"{path} is not a directory: mount the new drive there, or make the directory.")
     try:
@@ -78,7 +80,7 @@ def _is_mount(path: Path) -> bool:
 
 
 def _read_mounts(layout: Layout) -> Sequence[str]:
-    """What is damaged is forgotten: then an operator decides."""
+    """Return the recorded mount points. A damaged file counts as empty, which leaves replacement to an operator."""
     try:
         document = json.loads(layout.known_mounts.read_bytes())
     except (OSError, ValueError):

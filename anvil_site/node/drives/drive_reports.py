@@ -1,4 +1,4 @@
-"""Publishes what the drive watch finds: in the database for all nodes, in the metrics, and to repair."""
+"""Publishes the results of drive probes to the database, the metrics and the repair jobs."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ _Labels = tuple[str, str, str, str]
 
 
 class DriveReports:
-    """The metrics of this node's own stores do not depend on the database, which may be on the lost drive."""
+    """Reports lost, replaced and recovered drives.
+
+    The metrics for this node's stores do not depend on the database, which may be on the lost drive.
+    """
 
     def __init__(
         self, node: RunningNode, watch: StoreWatch, sightings: StoreSightings, scans: StoreScans, passes: PassRows

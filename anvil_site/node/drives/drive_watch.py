@@ -1,7 +1,6 @@
-"""Probes the drives of a node every few seconds and reports those that are lost or back.
+"""Probes the drives of a node every few seconds and reports those that have failed or recovered.
 
-An empty drive that is mounted in the place of a store becomes that store. A drive that hangs delays no other. This
-module knows nothing of databases.
+An empty drive that is mounted in place of a store becomes that store. A hung drive does not delay the others.
 """
 
 from __future__ import annotations
@@ -26,22 +25,22 @@ logger = logging.getLogger(__name__)
 EVERY_SECONDS = 4.0
 
 _WITHOUT_SHARDS = frozenset({FaultReason.MISSING, FaultReason.EMPTY, FaultReason.FOREIGN, FaultReason.DAMAGED})
-"""After these faults, the drive that works at the path may be a new one."""
+"""The faults after which the drive at the path may be a new, empty one."""
 
 
 class DriveEvents(Protocol):
-    """Receives what the watch finds. A call that raises is repeated after the next probe."""
+    """The receiver of drive events. A call that raises is retried after the next probe."""
 
     async def faults_changed(self, faults: Mapping[int, StoreFault]) -> None:
-        """Take all current faults, by store number. This is also called after the first probe."""
+        """Handle a change in the current faults, given by store number. This is also called after the first probe."""
 
     async def adopted(self, store: StoreRecord) -> None:
-        """Take note that an empty drive became the store."""
+        """Handle the replacement of the store's drive by an empty one."""
 
     async def returned(self, possibly_empty: Sequence[int]) -> None:
-        """Take note that stores work which did not before, or were not probed before.
+        """Handle stores that have recovered or passed their first probe.
 
-        `possibly_empty` are the numbers of those that may have lost their shards.
+        `possibly_empty` lists the numbers of those that may have lost their shards.
         """
 
 

@@ -1,7 +1,4 @@
-"""Carries the word of an operator who pauses healing to the jobs of this steward; and back, what they have done.
-
-Must not know: shards, how they move.
-"""
+"""Applies an operator's pause of repairs to this steward's jobs, and reports their progress to the database."""
 
 from __future__ import annotations
 
@@ -23,10 +20,16 @@ LOOK_EVERY_SECONDS = 2.0
 
 
 class HealingSwitch:
-    """Where the database does not answer, what was heard last holds; before the first word nothing is moved."""
+    """Pauses and resumes repair and rebalancing according to the state in the database.
+
+    The last known state applies while the database is unavailable. No shards move until the state has been read once.
+    """
 
     def __init__(self, region: str, blobs: RepairBlob, rebalance: Rebalance, *, may_rebalance: bool) -> None:
-        """`may_rebalance`: the node's own option; a pause counts besides."""
+        """Create the switch.
+
+        Rebalancing runs only if `may_rebalance`, the node's option, is set and there is no pause.
+        """
         self._region = region
         self._blobs = blobs
         self._rebalance = rebalance
@@ -42,14 +45,14 @@ class HealingSwitch:
         return PeriodicJob("obey-pause", self.run, LOOK_EVERY_SECONDS, UNCHANGED_REST_SECONDS)
 
     async def run(self) -> None:
-        """Raises django.db.Error."""
+        """Read the pause state and apply it. May raise django.db.Error."""
         pause = await in_thread(lambda: healing_pause.current(self._region))
         if (pause is not None) != bool(self._paused):
             logger.info("Repairs resumed" if pause is None else str(pause))
         self._set(paused=pause is not None)
 
     async def look(self) -> None:
-        """The same before the jobs begin."""
+        """Apply the pause state before the jobs start, logging a database error instead of raising it."""
         try:
             await self.run()
         except Error as error:
@@ -63,7 +66,7 @@ class HealingSwitch:
 
 
 class HealingReport:
-    """Tells the others what this steward has repaired and moved, and keeps up what all of them show."""
+    """Adds this steward's repair counts to the shared totals, and refreshes the repair rate and redundancy status."""
 
     def __init__(self, region: str) -> None:
         self._region = region
@@ -86,7 +89,7 @@ class HealingReport:
 
 
 def _counted() -> Tally:
-    """Since the process began."""
+    """Return the repair and rebalancing counts since this process started."""
     return Tally(
         repaired=metrics.counted(metrics.REPAIR_SHARDS_REPAIRED),
         moved=metrics.counted(metrics.REPAIR_SHARDS_MOVED) + metrics.counted(metrics.REBALANCE_MOVED_SHARDS),

@@ -1,4 +1,4 @@
-"""What keeps the redundancy of a node's region up, put together: repairs, moves off stores that go, drives replaced."""
+"""Assembles the jobs that maintain redundancy: repair, rebalancing, draining stores and replacing drives."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ from dataplane.tasks.registry import PeriodicJob
 
 @dataclass(frozen=True, slots=True)
 class Repairs:
-    """Of one steward."""
+    """The repair jobs and controls of one steward."""
 
     blobs: RepairBlob
     periodic: list[PeriodicJob]
@@ -49,7 +49,7 @@ class Repairs:
     switch: HealingSwitch
 
     def obey(self, options: Options) -> None:
-        """What may be changed while the node runs."""
+        """Apply the reloadable options for the repair rate and rebalancing."""
         self.throttle.set(options.repair_bytes_per_second)
         self.switch.set_rebalance(options.rebalance)
 

@@ -29,7 +29,7 @@ class StorageLock:
     """
 
     def __init__(self, paths: Sequence[Path]) -> None:
-        """Lock the directories that exist and respond. Raises `StorageError` if another process keeps one."""
+        """Lock the directories that exist and respond. Raise `StorageError` if another process holds a lock."""
         self._paths = paths
         self._held: dict[tuple[int, int], int] = {}
         try:
@@ -128,7 +128,7 @@ def _pid_in_locked_file(path: Path) -> str:
 
 
 def _is_alive(pid: str) -> bool:
-    """Whether the process may still be a node's supervisor. A zombie is not."""
+    """Return whether the process exists and is not a zombie."""
     try:
         return Path(f"/proc/{int(pid)}/stat").read_text().rsplit(")", 1)[1].split()[0] not in ("Z", "X")
     except (OSError, ValueError):

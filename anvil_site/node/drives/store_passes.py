@@ -1,4 +1,4 @@
-"""The scrubs and sweeps of this node, put together from its options and opened engine."""
+"""Sets up the node's scrubs and sweeps from its options and engine."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from dataplane.metadata.tasks.lease_rows import LeaseRows
 async def open_store_passes(
     options: Options, node: RunningNode, engine: Engine, leases: LeaseRows, keeper: LeaseKeeper
 ) -> AsyncIterator[StorePasses]:
-    """Closing writes down what was found last."""
+    """Yield the scrubs and sweeps of this node's stores. Pending damage reports are saved on exit."""
     pool = engine.metadata.pool
     known_since = await asyncio.to_thread(_known_since, options.region)
     # Sweeps see each shard once: nothing is to be remembered between reports.

@@ -1,8 +1,6 @@
-"""What the control plane says of the stores, carried to the engine of a process every few seconds; and back, what this
-node sees of its own.
+"""Polls the control plane for store states, applies them to the engine, and reports which local stores work.
 
-A store that is set read-only, or removed, takes no more new shards a few seconds later in every process of the region.
-Must not know: shards, how they move.
+When a store is made read-only or removed, every process in the region stops placing shards on it within seconds.
 """
 
 from __future__ import annotations
@@ -38,7 +36,7 @@ class Obedient(Protocol):
 
 
 class StoreWatch:
-    """One per process."""
+    """A per-process cache of the region's store states, which it applies to the shard transport."""
 
     def __init__(self, region: str, transport: Obedient, *, grace_seconds: float, clock: Clock = SYSTEM_CLOCK) -> None:
         self._region = region
@@ -52,30 +50,39 @@ class StoreWatch:
         self._news = asyncio.Event()
 
     def look_soon(self) -> None:
-        """Has `run` look at once: a node that has just come has stores that this one may not know."""
+        """Make `run` refresh immediately, because a node that has just joined may have unknown stores."""
         self._news.set()
 
     def conditions(self) -> Mapping[int, StoreCondition]:
-        """The stores of the region by number, as last heard. None counts as away before this process has watched for
-        the whole grace: nobody could say that it was seen while the node was down."""
+        """Return the last known state of each store in the region, by number.
+
+        No store counts as unavailable until this process has run for a full grace period, because stores could not be
+        reported as seen while the node was down.
+        """
         if self._clock.monotonic() - self._since >= self._grace_seconds:
             return self._conditions
         return {number: replace(condition, away=False) for number, condition in self._conditions.items()}
 
     async def refresh(self) -> None:
-        """Raises django.db.Error where the database does not answer; what was heard before stays."""
+        """Reload the store states.
+
+        If the database is unavailable, raise django.db.Error and retain the cached states.
+        """
         self._conditions = await in_thread(lambda: stores.conditions(self._region, grace_seconds=self._grace_seconds))
         self._transport.obey(self.conditions())
 
     async def look(self) -> None:
-        """As `refresh`, and where the database does not answer, the supervisor's word at the start must do."""
+        """Reload the store states, logging a database error.
+
+        Until this succeeds, the supervisor's startup list applies.
+        """
         try:
             await self.refresh()
         except Error as error:
             logger.warning("Cannot read the stores' states", extra={"reason": str(error)})
 
     async def run(self, changes: Changes) -> None:
-        """Until cancelled, for processes without periodic jobs. `changes` of the global database."""
+        """Refresh until cancelled, for processes without periodic jobs. `changes` must track the global database."""
         while True:
             self._news.clear()
             seen = changes.count
@@ -89,7 +96,7 @@ class StoreWatch:
 
 
 class StoreSightings:
-    """Tells the control plane which stores of this node work."""
+    """Periodically reports this node's working stores to the control plane."""
 
     def __init__(self, region: str, transport: LocalTransport, *, grace_seconds: float) -> None:
         self._region = region
@@ -106,7 +113,10 @@ class StoreSightings:
 
 
 def _machine() -> str:
-    """What numbers the drives: a kernel from its start on, for all containers on it. "" where it does not say."""
+    """Return the kernel's boot id, or "" if it is unavailable.
+
+    It defines the scope of device numbers, which all containers on the kernel share.
+    """
     try:
         return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
     except OSError:

@@ -1,7 +1,4 @@
-"""What a node is and has on its drives: its identity and its stores.
-
-Must not know: databases, which give numbers to stores.
-"""
+"""Loads or creates the node's identity and initializes its stores. Store numbers are assigned by the database."""
 
 from __future__ import annotations
 
@@ -31,7 +28,10 @@ logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class NodeIdentity:
-    """An Ed25519 key pair, made once. `node_id`: base32 of the public key's hash, 26 lower-case characters."""
+    """The node's permanent Ed25519 key and its id.
+
+    `node_id` is the hash of the public key, as 26 lower-case base32 characters.
+    """
 
     node_id: str
     private_key: Ed25519PrivateKey
@@ -39,16 +39,16 @@ class NodeIdentity:
 
 @dataclass(frozen=True, slots=True)
 class LocalStore:
-    """A storage path and the id its `store.json` has, or had when it was last seen."""
+    """A storage path and the last known store id from its `store.json`."""
 
     path: Path
     store_id: str
     fault: str = ""
-    """Why it cannot be used now; "" where it can."""
+    """The reason why the store is currently unusable, or "" if it works."""
 
 
 def load_identity(layout: Layout) -> NodeIdentity:
-    """Reads `node/identity.pem`, made (0600) where there is none. Raises `StorageError`."""
+    """Load `node/identity.pem`, creating it with mode 0600 if necessary. Raise `StorageError` if it is unreadable."""
     make_private_directory(layout.node)
     fresh = Ed25519PrivateKey.generate().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     try:
@@ -70,9 +70,10 @@ def stored_node_id(layout: Layout) -> str | None:
 
 
 def prepare_stores(paths: Sequence[Path], layout: Layout) -> list[LocalStore]:
-    """Makes each path a store, except one that was a store of this node and no longer looks like it.
+    """Initialize each path as a store, and return the stores.
 
-    That is a drive which is not mounted, most likely: making a store of its mount point would fill the wrong disk.
+    A known store that has lost its identity is returned with a fault instead. Its drive is probably unmounted, and
+    initializing the mount point would fill the wrong disk.
     """
     make_private_directory(layout.node)
     known = _read_known(layout)
@@ -110,7 +111,7 @@ def prepare_stores(paths: Sequence[Path], layout: Layout) -> list[LocalStore]:
 
 
 def store_id_at(path: Path, layout: Layout) -> str | None:
-    """The id of the store that is, or was, at a storage path of this node; None where none ever was."""
+    """Return the id of the store that is or was at `path`, or None if this node never had one there."""
     return _read_known(layout).get(str(path))
 
 

@@ -1,1 +1,1 @@
-"""What every process of a node is made of: how it starts, listens and serves."""
+"""The startup, socket and HTTP server code shared by the processes of a node."""

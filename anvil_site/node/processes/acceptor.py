@@ -1,8 +1,8 @@
-"""Takes connections from a listening socket that several workers share, so that each gets its part of them.
+"""Distributes the connections of a shared listening socket evenly among workers.
 
-An event loop's own server takes all that wait at once: of sixteen clients that connect together the first worker to
-wake up gets sixteen, and the others stay idle for as long as those connections live. Here a worker takes one a turn,
-and one that holds more than its least loaded neighbour waits a moment first. Must not know what is served.
+An event loop's built-in server accepts all pending connections at once, so the first worker to wake up would take an
+entire burst and leave the others idle. Here a worker accepts one connection per loop iteration, and waits briefly first
+if another worker has fewer connections.
 """
 
 from __future__ import annotations
@@ -18,14 +18,17 @@ from anvil_site.node.processes.load_table import LoadTable
 logger = logging.getLogger(__name__)
 
 YIELD_SECONDS = 0.002
-"""How long a worker leaves a connection to a neighbour that holds fewer; then it takes it all the same."""
+"""The time for which a worker leaves a connection to a less loaded worker before accepting it anyway."""
 RETRY_SECONDS = 0.5
-"""How long nothing is taken after the process ran out of descriptors or memory: the kernel keeps who waits."""
+"""The pause in accepting after running out of descriptors or memory. Pending connections stay in the backlog."""
 _EXHAUSTED = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 
 
 class Acceptor:
-    """Made and started on the loop it serves. `close` and `wait_closed` are those of `asyncio.Server`."""
+    """Accepts connections for one worker, with `close` and `wait_closed` as in `asyncio.Server`.
+
+    Create and start it in the event loop that it serves.
+    """
 
     def __init__(
         self,
@@ -36,7 +39,7 @@ class Acceptor:
         held: Callable[[], int],
         load: LoadTable | None = None,
     ) -> None:
-        """`held` counts the connections this worker serves now."""
+        """Create the acceptor. `held` returns this worker's current number of connections."""
         self._loop = asyncio.get_running_loop()
         self._listening = listening
         self._protocol = protocol
@@ -53,13 +56,18 @@ class Acceptor:
         self._loop.add_reader(self._listening, self._take_in_turn)
 
     def publish(self) -> None:
-        """Tells the neighbours; also to be called now and then, as connections end unseen."""
+        """Publish this worker's connection count.
+
+        The owner must also call this, as the acceptor does not see closes.
+        """
         if self._load is not None:
             self._load.publish(self._count())
 
     def close(self) -> None:
-        """Takes no more of its own accord; what was taken goes on. The socket stays open: it belongs to whoever made
-        it."""
+        """Stop accepting connections.
+
+        Existing connections and the listening socket, which the caller owns, stay open.
+        """
         if self._closed:
             return
         self._closed = True
@@ -68,8 +76,10 @@ class Acceptor:
             self._pause.cancel()
 
     async def wait_closed(self) -> None:
-        """Who waits in the kernel's queue has connected, and would be reset when the socket is closed: they are taken
-        until nobody waits, or the queue would have been emptied once."""
+        """Accept the connections left in the kernel's queue, up to one full backlog.
+
+        Their clients are already connected, and would be reset when the socket is closed.
+        """
         for _ in range(self._backlog):
             while self._arriving:
                 await asyncio.wait(self._arriving)
@@ -88,7 +98,7 @@ class Acceptor:
         self._take()
 
     def _take(self) -> bool:
-        """Whether there was one."""
+        """Accept one pending connection, and return whether there was one."""
         try:
             connection, _ = self._listening.accept()
         except (BlockingIOError, InterruptedError, ConnectionAbortedError):

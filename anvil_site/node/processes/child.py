@@ -1,7 +1,4 @@
-"""One child of the supervisor: started, watched through a pipe until it is ready, restarted with back-off.
-
-Must not know what the child does.
-"""
+"""Starts a child process of the supervisor, waits for it to report readiness, and restarts it with backoff."""
 
 from __future__ import annotations
 
@@ -18,16 +15,19 @@ from anvil_site.process_statistics import zombie_status
 _FIRST_BACKOFF_SECONDS = 0.1
 _LONGEST_BACKOFF_SECONDS = 10.0
 _HEALTHY_AFTER_SECONDS = 60.0
-"""A child that lived so long starts with the first back-off again."""
+"""The uptime after which a child's restart backoff is reset."""
 _THREADS_END_SECONDS = 1.0
 """How long the other threads of a child may take to follow its main thread."""
 
 
 class Child:
-    """`start()`, then `read_ready()` when `ready_fd` is readable; `exited()` says so once it has ended."""
+    """A supervised child process.
+
+    After `start()`, call `read_ready()` when `ready_fd` is readable, and poll `exited()`.
+    """
 
     def __init__(self, name: str, command: Sequence[str], *, inherited: Sequence[int]) -> None:
-        """`command` gets `--name NAME --ready-fd N` appended; `inherited` descriptors stay open in it."""
+        """Define a child that runs `command` with `--name NAME --ready-fd N` and the `inherited` descriptors."""
         self.name = name
         self._command = tuple(command)
         self._inherited = tuple(inherited)
@@ -36,19 +36,22 @@ class Child:
         self._started_at = 0.0
         self.last_pid = 0
         self.ready_fd: int | None = None
-        """Readable when the child says that it serves, or has ended. Whoever selects on it takes it out first."""
+        """A pipe that becomes readable when the child is ready or exits.
+
+        Unregister it from any selector before it is read or closed.
+        """
         self.ready = False
         self.was_ready = False
-        """Whether it ever got ready since the node started."""
+        """Whether the child has ever been ready since the node started."""
         self.restart_at: float | None = None
-        """Monotonic time at which it is due again; None while it runs."""
+        """The monotonic time at which the child should be restarted, or None while it runs."""
 
     @property
     def pid(self) -> int | None:
         return None if self._process is None else self._process.pid
 
     def start(self, environ: Mapping[str, str]) -> None:
-        """Call from the main thread: the child dies with the thread that starts it."""
+        """Start the child. Call this from the main thread, because the child dies with the thread that starts it."""
         read_end, write_end = os.pipe()
         try:
             self._process = subprocess.Popen(  # noqa: S603 - our own module
@@ -71,14 +74,14 @@ class Child:
         self._started_at = time.monotonic()
 
     def read_ready(self) -> None:
-        """Takes the child's word, or its end, from the pipe."""
+        """Read the child's readiness message, or end of file, and close the pipe."""
         if self.ready_fd is not None:
             self.ready = os.read(self.ready_fd, 16) == b"ready\n"
             self.was_ready = self.was_ready or self.ready
             self.close_pipe()
 
     def exited(self) -> int | None:
-        """The exit status of a child that has just ended, once; schedules its restart."""
+        """If the child has exited since the last call, schedule its restart and return its exit status."""
         if self._process is None or (status := _exit_status(self._process)) is None:
             return None
         self._process = None
@@ -95,7 +98,7 @@ class Child:
             self._process.send_signal(sign)
 
     def kill(self, timeout_seconds: float) -> None:
-        """Kill the child and forget it. One that is blocked on a hung drive ends only when the drive responds."""
+        """Kill the child and stop tracking it. A child blocked on a hung drive exits only when the drive responds."""
         if self._process is not None:
             self._process.kill()
             with contextlib.suppress(subprocess.TimeoutExpired):

@@ -1,7 +1,7 @@
-"""`python -m anvil_site.node.processes.entry ROLE ...`: how every child process of a node begins.
+"""The entry point of a node's child processes: `python -m anvil_site.node.processes.entry ROLE ...`.
 
-The allocator is set before anything large is imported, Django before anything that names a model; then the role's
-`serve` gets the loop.
+It configures the allocator before any large import, sets up Django before any model is imported, and then runs the
+role's `serve` in the event loop.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from anvil_site.node.processes.process_setup import parse_arguments, prepare_pro
 from anvil_site.node.state.primary_store import find_layout
 
 DJANGO_POOL_SIZE = 10
-"""Connections of Django to each database: the directory's threads and a few for the console."""
+"""The size of Django's pool for each database, which covers the directory's threads and the console."""
 ROLES = ("worker", "steward")
 
 

@@ -1,6 +1,6 @@
-"""uvicorn servers on inherited sockets, several in one process, stopped together.
+"""Runs several uvicorn servers on inherited sockets in one process, and stops them together.
 
-uvicorn's own signal handling is left out: it would raise the signal again after its stop and skip our clean-up.
+uvicorn's signal handling is disabled, because it would re-raise the signal after shutdown and skip Anvil's cleanup.
 """
 
 from __future__ import annotations
@@ -23,16 +23,16 @@ from anvil_site.node.processes.listening import BACKLOG
 from anvil_site.node.processes.load_table import LoadTable
 
 REQUEST_BUFFER_BYTES = 1 << 20
-"""How much of a body uvicorn's own protocol reads ahead; its default of 64 KiB costs loop turns."""
+"""The body read-ahead of uvicorn's own protocol. Its default of 64 KiB costs extra event loop iterations."""
 MOST_CONNECTIONS = 256
-"""Of a server that speaks uvicorn's own protocol, which counts none: the console."""
+"""The connection limit of the console, which uses uvicorn's own protocol and would otherwise have none."""
 PUBLISH_SECONDS = 0.1
-"""How old the number of connections may be that the neighbours see."""
+"""The maximum delay before other workers see a change in this worker's connection count."""
 THIS_MACHINE = ("127.0.0.1", "::1")
 
 
 class _Connections(set[Any]):
-    """Those of a server. `on_change` is called soon after some came or went, once for all of them."""
+    """A server's set of connections, which calls `on_change` shortly after each batch of changes."""
 
     def __init__(self, on_change: Callable[[], None]) -> None:
         super().__init__()
@@ -58,8 +58,10 @@ class _Connections(set[Any]):
 
 
 class _State(ServerState):
-    """What the protocols of a server share. The headers of every response are made when they are asked for: uvicorn's
-    own are made anew by a timer, which wakes an idle process ten times a second."""
+    """The shared state of a server, with default response headers computed on demand.
+
+    uvicorn refreshes them with a timer instead, which wakes an idle process ten times a second.
+    """
 
     def __init__(self, config: uvicorn.Config, on_change: Callable[[], None]) -> None:
         self._config = config
@@ -73,18 +75,18 @@ class _State(ServerState):
 
     @default_headers.setter
     def default_headers(self, _headers: list[tuple[bytes, bytes]]) -> None:
-        """uvicorn's constructor sets it."""
+        """Ignore the value that uvicorn's constructor assigns."""
 
 
 class _Dropped(asyncio.Protocol):
-    """What a connection gets that is one too many."""
+    """A protocol that immediately aborts a connection over the limit."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         transport.abort()  # type: ignore[attr-defined]
 
 
 class _QuietServer(uvicorn.Server):
-    """Serves one inherited socket through our own acceptor; uvicorn's `startup` would take it for itself."""
+    """A uvicorn server that accepts connections on an inherited socket through `Acceptor` instead of asyncio."""
 
     servers: list[Acceptor]  # type: ignore[assignment]
 
@@ -108,19 +110,22 @@ class _QuietServer(uvicorn.Server):
         self.accepting.set()
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
-        """Who is just arriving joins first. Else nobody would tell that connection to go: the drain would wait for it
-        to the end of its time, and then cut whatever is asked there."""
+        """Finish setting up pending connections, then shut down.
+
+        A connection that arrived later would not be notified, so the drain would wait until its timeout and then abort
+        that connection's request.
+        """
         for acceptor in self.servers:
             acceptor.close()
             await acceptor.wait_closed()
         await super().shutdown(sockets)
 
     async def main_loop(self) -> None:
-        """uvicorn's own looks ten times a second whether it should end."""
+        """Wait for shutdown without polling, which uvicorn does ten times a second."""
         await self._leaving.wait()
 
     def leave(self) -> None:
-        """Ends `serve`, after the requests in flight."""
+        """Make `serve` return once the in-flight requests have finished."""
         self.should_exit = True
         self._leaving.set()
 
@@ -146,10 +151,17 @@ class _QuietServer(uvicorn.Server):
 
 
 class HttpServers:
-    """`add` each, then `serve()`; `drain()` from the same loop lets requests finish and ends `serve()`."""
+    """A group of HTTP servers that run and drain together.
+
+    Call `add` for each server, then `serve()`. Calling `drain()` in the same event loop lets requests finish and ends
+    `serve()`.
+    """
 
     def __init__(self, *, drain_seconds: float, notice_seconds: float = 0.0) -> None:
-        """`notice_seconds`: how long a drain goes on taking connections, for those who send them to find out."""
+        """Create the group.
+
+        A drain accepts connections for another `notice_seconds`, so that load balancers can react.
+        """
         httptools_impl.HIGH_WATER_LIMIT = REQUEST_BUFFER_BYTES  # type: ignore[attr-defined]
         self._drain_seconds = drain_seconds
         self._notice_seconds = notice_seconds
@@ -164,10 +176,11 @@ class HttpServers:
         proxies: Sequence[IPv4Network | IPv6Network] | None = None,
         load: LoadTable | None = None,
     ) -> None:
-        """`protocol`: None is uvicorn's own. `proxies`: whose X-Forwarded-* counts, besides those
-        on this machine; None believes nobody's.
+        """Add a server for `application` on the inherited socket `descriptor`.
 
-        `load`: what the workers that share this socket tell each other, to share its connections evenly.
+        If `protocol` is None, uvicorn's own is used. X-Forwarded-* headers are trusted from `proxies` and from this
+        machine, or never if `proxies` is None. `load` is the table used to balance connections among the workers that
+        share the socket.
         """
         http: Any = protocol or "httptools"
         config = uvicorn.Config(
@@ -194,7 +207,7 @@ class HttpServers:
                 group.create_task(server.serve([listening]))
 
     async def started(self) -> None:
-        """Returns once every server accepts connections."""
+        """Wait until every server is accepting connections."""
         for server, _ in self._servers:
             await server.accepting.wait()
 

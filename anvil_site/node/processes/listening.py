@@ -10,32 +10,32 @@ from dataclasses import dataclass
 from anvil_site.configuration.option_kinds import Address
 
 BACKLOG = 2048
-"""Connections the kernel keeps while every worker is busy."""
+"""The maximum number of connections that the kernel queues while all workers are busy."""
 CONSOLE_PORT = 50052
-"""Of the first node of a machine, unless its ADMIN_LISTEN_ADDR says otherwise."""
+"""The default console port of the first node on a machine."""
 _CONSOLES = 20
-"""Nodes of one machine whose consoles find a port by themselves."""
+"""The number of consecutive ports to try for the console, so that several nodes can share a machine."""
 
 
 class CannotBind(Exception):
-    """`str()` names the option, the address and the reason."""
+    """A socket cannot be bound. The message gives the option, the address and the reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class Listening:
-    """A bound socket and the address it really has."""
+    """A bound socket and its actual address."""
 
     socket: socket.socket
     address: Address
 
     def url(self) -> str:
-        """As a client on this machine reaches it."""
+        """Return the URL at which a client on this machine reaches the socket."""
         host = {"0.0.0.0": "127.0.0.1", "::": "[::1]"}.get(self.address.host)  # noqa: S104
         return f"http://{host}:{self.address.port}" if host else f"http://{self.address}"
 
 
 def bind(address: Address, variable: str) -> Listening:
-    """Bound, not listening yet: until the workers serve, clients are refused rather than kept waiting."""
+    """Bind a socket without listening, so that clients are refused rather than queued until the workers serve."""
     try:
         family, kind, protocol, _, target = socket.getaddrinfo(
             address.host, address.port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
@@ -55,7 +55,7 @@ def bind(address: Address, variable: str) -> Listening:
 
 
 def bind_console(address: Address, *, is_default: bool) -> Listening:
-    """Where nobody named the address, the console gives way to whoever has it, as another node of this machine."""
+    """Bind the console's socket. If the address is the default and is unavailable, try the following ports."""
     try:
         return bind(address, "ADMIN_LISTEN_ADDR")
     except CannotBind:

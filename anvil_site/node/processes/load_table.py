@@ -1,7 +1,7 @@
-"""How many connections each worker holds: a page of memory that the workers of one node share.
+"""A shared-memory table of the number of connections that each worker holds.
 
-Made by the supervisor, inherited as a descriptor. One writer a slot, so nothing is locked; a figure may be a moment
-old. Linux: an anonymous memory file.
+The supervisor creates it as a Linux memfd, and the workers inherit the descriptor. Each slot has a single writer, so no
+locks are needed, but a value may be slightly stale.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ _SLOT = struct.Struct("=I")
 
 
 def create_load_table(slots: int) -> int:
-    """The descriptor of a table of zeros; inheritable."""
+    """Create a zero-filled table and return its inheritable descriptor."""
     descriptor = os.memfd_create("anvil-load", 0)
     os.ftruncate(descriptor, slots * _SLOT.size)
     return descriptor
 
 
 class LoadTable:
-    """One worker's view: it writes its own slot and reads the others."""
+    """One worker's view of the load table. The worker writes its own slot and reads the others."""
 
     def __init__(self, descriptor: int, *, slot: int, slots: int) -> None:
         if not 0 <= slot < slots:
@@ -34,6 +34,6 @@ class LoadTable:
         _SLOT.pack_into(self._memory, self._own_offset, connections)
 
     def least_of_others(self) -> int | None:
-        """None for the only worker."""
+        """Return the lowest connection count among the other workers, or None if there are none."""
         memory = self._memory
         return min((_SLOT.unpack_from(memory, offset)[0] for offset in self._other_offsets), default=None)

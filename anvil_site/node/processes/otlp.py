@@ -1,7 +1,7 @@
-"""Spans by OpenTelemetry's library, sent to a collector by OTLP over HTTP. Needs the extra `tracing`.
+"""Exports OpenTelemetry spans to a collector with OTLP over HTTP. Requires the `tracing` extra.
 
-The library reads its own variables: OTEL_EXPORTER_OTLP_ENDPOINT, OTEL_TRACES_SAMPLER, OTEL_RESOURCE_ATTRIBUTES ...
-Must not know: what is traced.
+The SDK is configured by its own variables, such as OTEL_EXPORTER_OTLP_ENDPOINT, OTEL_TRACES_SAMPLER and
+OTEL_RESOURCE_ATTRIBUTES.
 """
 
 from __future__ import annotations
@@ -26,16 +26,16 @@ from anvil_site import __version__
 from dataplane.tracing import PARENT, Attributes, Tracer
 
 CLOSE_SECONDS: Final = 2.0
-"""For the last spans: a collector that is away must not hold up the end of a node."""
+"""The timeout for flushing the last spans, so that an unavailable collector does not delay shutdown."""
 SAID_EVERY_SECONDS: Final = 300.0
-"""That a collector is away: the library has several lines for each batch, which would fill the log."""
+"""The minimum interval between the SDK's log messages. It logs several for each batch while a collector is down."""
 _TALKERS: Final = ("opentelemetry.exporter.otlp.proto.http.trace_exporter", "opentelemetry.sdk._shared_internal")
 _W3C = TraceContextTextMapPropagator()
 _HEADER = "traceparent"
 
 
 class _Seldom(logging.Filter):
-    """One line in a while."""
+    """A log filter that passes at most one record every `SAID_EVERY_SECONDS`."""
 
     _next = 0.0
 
@@ -48,7 +48,7 @@ class _Seldom(logging.Filter):
 
 
 class OtlpTracer(Tracer):
-    """One per process. `close` sends what is left."""
+    """The OpenTelemetry tracer of a process. `close` flushes the remaining spans."""
 
     is_on = True
 

@@ -1,7 +1,4 @@
-"""What every child process of a node does first: its name, its allocator, its death with the supervisor.
-
-Called before anything large is imported.
-"""
+"""Sets the name, allocator, priority and file limit of a node's child process, before any large import."""
 
 from __future__ import annotations
 
@@ -23,9 +20,12 @@ _M_MMAP_THRESHOLD = -3
 _M_ARENA_MAX = -8
 _MIB = 1 << 20
 _BACKGROUND_NICE = 5
-"""A third of the weight that requests have, where the processors are short: leases and gossip still get their turn."""
+"""The nice value of background work.
+
+Under CPU contention it gets a third of the weight of requests, which is enough for leases and gossip.
+"""
 _MOST_OPEN_FILES = 1 << 17
-"""Where the limit is higher or none, some libraries size tables by it."""
+"""The cap on the open file limit, because some libraries size their tables by that limit."""
 
 
 def parse_arguments(argv: Sequence[str], *, roles: Sequence[str]) -> argparse.Namespace:
@@ -57,7 +57,7 @@ def prepare_process(name: str) -> None:
 
 
 def step_back() -> None:
-    """Background work goes behind requests. Call it before threads are made: they take after this one."""
+    """Lower this process's CPU priority below that of requests. Call this before starting threads, which inherit it."""
     with contextlib.suppress(OSError):
         os.nice(_BACKGROUND_NICE)
     # Linux weighs sessions against each other first, and each child of a node is a session of its own.
@@ -66,18 +66,21 @@ def step_back() -> None:
 
 
 def _allow_open_files() -> None:
-    """As many as the administrator allows: the soft limit is for programs that use select()."""
+    """Raise the soft limit on open files to the hard limit or the cap.
+
+    Only programs that use select() need a low one.
+    """
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     soft = _MOST_OPEN_FILES if most == resource.RLIM_INFINITY or most > _MOST_OPEN_FILES else most
     resource.setrlimit(resource.RLIMIT_NOFILE, (soft, most))
 
 
 def _keep_freed_memory(libc: ctypes.CDLL) -> None:
-    """Large buffers come back from the allocator's own memory, not page by page from the kernel.
+    """Tune glibc's allocator to reuse large buffers instead of fetching them from the kernel page by page.
 
-    Measured: coding 1 MiB costs a twentieth. The price is memory that stays near its high-water mark. One arena for
-    all threads, so that this mark is paid once and not once for each of them (450 against 317 MiB with 32 transfers in
-    one worker); they hold the interpreter's lock when they allocate, so none waits for another. glibc only.
+    In measurements, this made coding 1 MiB twenty times cheaper. In exchange, memory use stays near its peak. A single
+    arena avoids a separate peak per thread (317 instead of 450 MiB with 32 transfers in one worker), and causes no
+    contention because threads hold the GIL while they allocate.
     """
     mallopt = getattr(libc, "mallopt", None)
     if mallopt is None:
@@ -89,7 +92,7 @@ def _keep_freed_memory(libc: ctypes.CDLL) -> None:
 
 
 def settle_garbage() -> None:
-    """What was built at start stays: the collector need not look at it again."""
+    """Exempt the objects created at startup from garbage collection, and make collections less frequent."""
     gc.collect()
     gc.freeze()
     gc.set_threshold(20_000, 20, 50)

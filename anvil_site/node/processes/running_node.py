@@ -1,4 +1,4 @@
-"""`run/node.json`: the description that a supervisor leaves for its children and for commands on the same machine."""
+"""Reads and writes `run/node.json`, which describes the running node to its child processes and local commands."""
 
 from __future__ import annotations
 
@@ -14,27 +14,27 @@ from dataplane.contracts import StoreRecord
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class RunningNode:
-    """No secret belongs here."""
+    """The description of a running node. It must not contain secrets."""
 
     pid: int
-    """Of the supervisor."""
+    """The process id of the supervisor."""
     node_id: str
     region: str
     api_address: str
-    """As bound: host:port with the real port."""
+    """The bound address of the API, as host:port with the actual port."""
     api_url: str
-    """As clients reach it."""
+    """The URL at which clients reach the API."""
     admin_address: str
     admin_url: str
     socket_dir: str
-    """Private and with a short path: the unix sockets of the node's processes."""
+    """The directory of the node's Unix sockets, which is private and has a short path."""
     redundancy: str
-    """The profile of its stores; "" in a cluster, where it depends on the nodes that live."""
+    """The erasure coding profile of the node's stores, or "" in a cluster, where it depends on the live nodes."""
     embedded_database: bool
-    """Its files are on the drive of the primary store."""
+    """Whether the node runs an embedded database on the drive of its primary store."""
     stores: tuple[StoreRecord, ...]
     cluster_addresses: tuple[str, ...] = ()
-    """Where peers reach it, as multiaddrs, best first; none where it runs alone."""
+    """The multiaddrs at which peers reach the node, in order of preference. A standalone node has none."""
 
     def write(self, layout: Layout) -> None:
         make_private_directory(layout.run)
@@ -43,7 +43,10 @@ class RunningNode:
 
 
 def read_running_node(layout: Layout) -> RunningNode:
-    """Raises OSError where no node runs (or did not end in order), ValueError where the file is damaged."""
+    """Read the description of the running node, which may be stale if the node was killed.
+
+    Raise OSError if there is none, or ValueError if the file is damaged.
+    """
     document: dict[str, Any] = json.loads(Path(layout.running_node).read_bytes())
     stores = tuple(StoreRecord(**store) for store in document.pop("stores"))
     addresses = tuple(document.pop("cluster_addresses"))

@@ -1,4 +1,4 @@
-"""Whether a process exports traces: where OpenTelemetry's own variables name a collector. Loads nothing otherwise."""
+"""Enables tracing if the OpenTelemetry variables name a collector. Otherwise, the SDK is not imported."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _PROTOCOL = "http/protobuf"
 
 @contextmanager
 def exported_traces(environ: Mapping[str, str], node_id: str, region: str) -> Iterator[None]:
-    """Requests are traced until the end of the block. A node serves all the same where they cannot be."""
+    """Trace requests within the block, if configured. If tracing cannot be set up, log a warning and continue."""
     exporting = _made(node_id, region) if _wanted(environ) else None
     if exporting is None:
         yield

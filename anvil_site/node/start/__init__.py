@@ -1,1 +1,1 @@
-"""The first start: databases, secrets, credentials, and what is printed."""
+"""Provisions a node's databases, secrets and credentials at startup, and prints its banner."""

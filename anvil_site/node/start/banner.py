@@ -1,4 +1,4 @@
-"""What a node says on its terminal once it serves: where, with which credentials, how redundant."""
+"""Formats the startup banner, which shows the node's addresses, credentials file and redundancy."""
 
 from __future__ import annotations
 
@@ -49,7 +49,10 @@ def embedded_database(status: DatabaseStatus | None) -> str:
 
 
 def redundancy(profile: str, stores: int, mirrors: int | None = None, unavailable: Sequence[str] = ()) -> str:
-    """Return what the profile K+M survives; it is "" in a cluster. `mirrors` counts those of an embedded database."""
+    """Describe the failures that the K+M `profile` tolerates.
+
+    `profile` is "" in a cluster, and `mirrors` is the number of current mirrors of an embedded database.
+    """
     if not profile:
         return "by the nodes that live: `anvil cluster status`"
     m = int(profile.partition("+")[2] or 0)
@@ -64,6 +67,6 @@ def redundancy(profile: str, stores: int, mirrors: int | None = None, unavailabl
 
 
 def slow_reads(options: Options) -> str:
-    """Why reads of large objects cost more than they need to; "" where they do not."""
+    """Return the reason why large reads cannot use native code, or "" if they can."""
     native = native_read() if options.native_reads else "NATIVE_READS=false"
     return f"without native code, slower: {native}" if isinstance(native, str) else ""

@@ -1,4 +1,4 @@
-"""Small files that must be whole and on the disk, or not be there: keys, secrets, descriptions."""
+"""Writes small private files, such as keys and secrets, atomically and durably."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from dataplane.shards.durable_directory import make_durable_directory, remove_le
 
 
 def write_private(path: Path, content: bytes, *, inherit_owner: bool = False) -> None:
-    """Replaces `path` by a file of mode 0600; after a crash it holds the old or the new content.
+    """Atomically replace `path` with a file of mode 0600. After a crash it has either the old or the new content.
 
-    With `inherit_owner`, root gives the file to the owner of its directory, who must be able to read it later.
+    With `inherit_owner`, root assigns the file to the owner of its directory, who must be able to read it later.
     """
     temporary = _written(path, content)
     if inherit_owner and os.geteuid() == 0:
@@ -25,7 +25,7 @@ def write_private(path: Path, content: bytes, *, inherit_owner: bool = False) ->
 
 
 def create_private(path: Path, content: bytes) -> bytes:
-    """Makes `path` (0600) unless it is there; returns what it holds now, whoever made it."""
+    """Create `path` with mode 0600 unless it exists, and return its content, even if another process wrote it."""
     if not path.exists():
         temporary = _written(path, content)
         try:
@@ -41,7 +41,7 @@ def create_private(path: Path, content: bytes) -> bytes:
 
 
 def make_private_directory(path: Path) -> None:
-    """Makes `path` (0700) where it is not there; it is durable afterwards."""
+    """Durably create the directory with mode 0700 if it does not exist."""
     make_durable_directory(path, 0o700)
 
 

@@ -1,7 +1,7 @@
-"""What a start makes where it is not there yet: schemas, secrets, credentials, the rows of this node and its stores.
+"""Creates whatever is missing at startup: schemas, credentials, and the rows of this node and its stores.
 
-Everything here may run again after a crash at any line. A node with database URLs (production) is given its secrets
-and makes no tenant, no app and no user.
+Every step is safe to repeat after a crash. A node with external databases is given its secrets, and creates no tenant,
+app or user.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class Endpoints:
-    """Where clients reach the node, as written into `credentials.env`."""
+    """The node's URLs and region, as written to `credentials.env`."""
 
     api_url: str
     admin_url: str
@@ -54,9 +54,9 @@ class Endpoints:
 
 
 def migrate(urls: Mapping[str, str]) -> list[str]:
-    """Applies what is missing in each database (`urls` by alias); the aliases that were changed.
+    """Apply the missing migrations to the databases in `urls`, keyed by alias, and return the changed aliases.
 
-    Django's migration machinery is loaded only where something is missing.
+    Django's migration machinery is loaded only if a migration is missing.
     """
     changed = [alias for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS) if _missing(urls[alias], alias)]
     if not changed:
@@ -93,8 +93,10 @@ def _applied(url: str) -> list[Migration]:
 
 
 class _MigrationProgress(io.TextIOBase):
-    """Takes what Django says about each migration, and logs every few seconds how far it is. Django also names
-    migrations of apps that have no tables here."""
+    """An output stream for Django's `migrate` that logs progress every few seconds.
+
+    It ignores the migrations of apps that have no tables in this database.
+    """
 
     def __init__(self, database: str, missing: Collection[Migration]) -> None:
         self._database = database
@@ -115,10 +117,10 @@ class _MigrationProgress(io.TextIOBase):
 
 
 def provision(layout: Layout, *, endpoints: Endpoints, key_ring: KeyRing, origin: Origin) -> None:
-    """The defaults of a node on its embedded database, and `credentials.env`.
+    """Create the default tenant, app and console user of an embedded database, and write `credentials.env`.
 
-    The file is on the disk before the rows are made from it: a crash in between loses no secret. An
-    administrator who removed it keeps it removed.
+    The file is synced before the rows are created, so a crash in between loses no secret. It is not recreated if an
+    administrator has deleted it.
     """
     values = _read_credentials(layout)
     first = _first_secrets(values)
@@ -145,7 +147,7 @@ def provision(layout: Layout, *, endpoints: Endpoints, key_ring: KeyRing, origin
 
 
 def _read_credentials(layout: Layout) -> dict[str, str]:
-    """The lines of `credentials.env`, an administrator's own among them; empty where there is no file."""
+    """Return all variables in `credentials.env`, including any an administrator added, or {} if it is missing."""
     try:
         text = decoded(layout.credentials.read_bytes())
     except FileNotFoundError:
@@ -156,7 +158,7 @@ def _read_credentials(layout: Layout) -> dict[str, str]:
 
 
 def _first_secrets(values: Mapping[str, str]) -> FirstSecrets | None:
-    """None where the file does not hold them (any more)."""
+    """Return the initial secrets from the values of `credentials.env`, or None if any is missing."""
     try:
         return FirstSecrets(
             client_id=values["AWS_ACCESS_KEY_ID"],
@@ -178,7 +180,7 @@ def register(
     cell: str = "",
     cluster_addresses: Sequence[str] = (),
 ) -> tuple[StoreRecord, ...]:
-    """The rows of this node and its stores; the stores with their numbers in the region."""
+    """Register this node and its stores in the database, and return the stores with their regional numbers."""
     regions.ensure(region, origin=origin)
     node = nodes.register_node(
         node_id,
@@ -216,7 +218,7 @@ def record_faults(node_id: str, stores: Sequence[StoreRecord], region: str) -> l
 
 
 def hold_unknown_shards(regional_url: str, stores: Sequence[StoreRecord]) -> None:
-    """Keep the shards that the database does not know after an accepted loss: a newer one may still turn up."""
+    """Protect unknown shards from deletion after an accepted data loss, because a newer database may still be found."""
     from anvil_site.snapshots.recovery import loading  # noqa: PLC0415 - needed in this case only
 
     with psycopg.connect(regional_url) as connection:

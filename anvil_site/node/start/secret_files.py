@@ -1,4 +1,4 @@
-"""The secrets of a node that is given none: made once, kept in the storage path, one file each (0600)."""
+"""Generates the secrets of a node that has none configured, and stores each in a 0600 file in the storage path."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from anvil_site.node.start.durable_files import create_private, make_private_dir
 
 
 def ensure_secrets(layout: Layout) -> dict[str, str]:
-    """Makes those that are not there yet; the variables that name the files."""
+    """Create any missing secrets, and return the environment variables that name their files."""
     make_private_directory(layout.secrets)
     create_private(layout.jwt_secret, secrets.token_urlsafe(48).encode() + b"\n")
     create_private(layout.secret_encryption_key, secrets.token_hex(32).encode() + b"\n")

@@ -21,12 +21,14 @@ from anvil_site.node.state.survey import Survey, take_survey
 
 
 def give_up_lost_database(options: Options, require_snapshot: Callable[[Options], object]) -> Layout:
-    """Return the primary store, after moving the node's identity and secrets to another one if it is lost.
+    """Return the primary store, first moving the node's identity and secrets to another store if it is lost.
 
-    A lost embedded database is taken out of the record, so that a new one may be created. Its drive may only be
-    unmounted, so `require_snapshot` is called first, with the server key in its options, and must raise unless the
-    recovery can succeed. Call this with the stores locked. Raises `StorageError`, also where a mirror can still
-    restore everything, or OSError.
+    A lost embedded database is removed from the node record so that a new one can be created. Its drive may merely be
+    unmounted, so `require_snapshot` is called first, with the server key in its options, and must raise unless recovery
+    can succeed.
+
+    The caller must hold the storage locks. Raise `StorageError` or OSError on failure, and `StorageError` if a mirror
+    can still restore everything.
     """
     survey = take_survey(options.storage_paths, START_TIMEOUT_SECONDS, probe=True)
     refusals.refuse_mixed_stores(survey)

@@ -1,4 +1,4 @@
-"""Runs the embedded database for a command while no node does, with the same mirrors and the same refusals."""
+"""Runs the embedded database for a command while the node is stopped, with the same mirrors and safety checks."""
 
 from __future__ import annotations
 

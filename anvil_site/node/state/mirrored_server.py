@@ -19,7 +19,10 @@ from anvil_site.node.state.survey import Survey
 
 
 class MirroredServer:
-    """`start()` the server, then `mirror()` it before anything is committed. Call both from the main thread."""
+    """The embedded PostgreSQL server and its mirrors.
+
+    Call `start()` and then `mirror()`, both from the main thread, before committing anything.
+    """
 
     def __init__(
         self,
@@ -30,7 +33,7 @@ class MirroredServer:
         *,
         wants_mirrors: bool,
     ) -> None:
-        """`record` says which mirrors are current and of which database; `survey` says where their stores are."""
+        """Configure the server. `record` identifies the database and its current mirrors, and `survey` locates them."""
         listed = record.mirrors if record is not None else {}
         self._layout = layout
         self._listed = list(listed)

@@ -31,23 +31,23 @@ from dataplane.failpoints import hit
 logger = logging.getLogger(__name__)
 
 _REOPEN_TIMEOUT_SECONDS = 10.0
-"""Drives that were in use a moment ago need no time to spin up."""
+"""The drive timeout when reopening the stores. It is short because the drives are already spinning."""
 _MAX_SCRUB_INTERVAL_SECONDS = 86400.0
 _FIRST_MIRRORS_SECONDS = 60.0
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """Why a running node must open its stores again."""
+    """A failure that requires a running node to reopen its stores."""
 
     reason: str
-    """A complete sentence."""
+    """A description of the failure, as a complete sentence."""
     is_damage: bool = False
-    """The database still runs, but must be replaced by a mirror."""
+    """Whether the database still runs but is damaged and must be replaced from a mirror."""
 
 
 class NodeStorage:
-    """One opening of the stores. After a `Failure` the node calls `abandon()` and opens a new instance."""
+    """The node's open stores and embedded database. After a `Failure`, call `abandon()` and open a new instance."""
 
     layout: Layout
     identity: NodeIdentity
@@ -56,7 +56,10 @@ class NodeStorage:
     def __init__(
         self, options: Options, lock: StorageLock, settings: Mapping[str, str], on_failure: Callable[[Failure], None]
     ) -> None:
-        """`settings` are those of the embedded server. `on_failure` may be called from any thread, more than once."""
+        """Configure the storage.
+
+        `settings` are for the embedded server, and `on_failure` may be called repeatedly, from any thread.
+        """
         self.database: MirroredServer | None = None
         self._options = options
         self._lock = lock
@@ -66,15 +69,16 @@ class NodeStorage:
         self._replicas: Replicas | None = None
         self._watch: StateWatch | None = None
         self._may_rebuild = True
-        """False once a damaged database has stayed in use because no mirror could replace it."""
+        """Whether to try replacing a damaged database from a mirror. It is False once that has failed."""
         self._is_first_start = False
 
     def open(
         self, *, accept_loss: bool = False, failure: Failure | None = None, remembered: NodeRecord | None = None
     ) -> None:
-        """Open everything. `failure` and `remembered` come from the previous opening, if the node has been running.
+        """Open the stores and start the embedded database, if any. Call this from the main thread.
 
-        Raises `StorageError` or `EmbeddedPostgresError`. Call it from the main thread.
+        When reopening, `failure` and `remembered` come from the previous instance. May raise `StorageError` or
+        `EmbeddedPostgresError`.
         """
         timeout_seconds = _REOPEN_TIMEOUT_SECONDS if failure else START_TIMEOUT_SECONDS
         survey = take_survey(self._options.storage_paths, timeout_seconds, probe=True, remembered=remembered)
@@ -155,7 +159,7 @@ class NodeStorage:
         return self._start_database(Layout(Path(record.stores[record.primary])), survey, record)
 
     def _start_database(self, layout: Layout, survey: Survey, record: NodeRecord | None) -> NodeRecord | None:
-        """Return the record without the mirrors that cannot continue."""
+        """Start the database, and return the node record without the mirrors that cannot continue."""
         free_ballast_if_needed(layout.postgres)
         self._claim(layout, survey)
         if record is not None and record.database and self._options.secret_encryption_key is None:
@@ -190,7 +194,7 @@ class NodeStorage:
         return record
 
     def _claim(self, layout: Layout, survey: Survey | None) -> None:
-        """Make `layout` that of this node, and restore its files from the shares of `survey` where they are lost."""
+        """Lock `layout` as the primary store, and restore its lost files from the shares found by `survey`."""
         self._lock.claim(layout.root)
         self.layout = layout
         if survey is not None and (copies := read_copies(survey)) is not None:

@@ -10,7 +10,7 @@ from anvil_site.layout import Layout
 from anvil_site.node.state.survey import Survey, take_survey
 
 PRIMARY_STORE_VARIABLE = "ANVIL_INTERNAL_PRIMARY_STORE"
-"""Set by the supervisor for its children, which therefore touch no other drive to find it."""
+"""The variable that passes the primary store to child processes, so that they need not probe other drives."""
 _TIMEOUT_SECONDS = 3.0
 
 

@@ -1,7 +1,8 @@
-"""The node record: `recovery/node.json` on every store. It says which store is primary and which mirrors are current.
+"""Reads and writes the node record, which identifies the primary store and the current mirrors.
 
-Each change gets a higher serial number. Each recovery starts a new generation, which fences the database of the
-earlier one: a store is never used as primary while another store shows a newer generation.
+Every store has a copy in `recovery/node.json`. Each change increments the serial number. Each recovery starts a new
+generation, which fences the previous database: a store is never used as primary while another store shows a newer
+generation.
 """
 
 from __future__ import annotations
@@ -41,16 +42,16 @@ class NodeRecord:
     history: Mapping[str, int] = dataclasses.field(default_factory=dict)
     """The last serial number of each earlier generation, by generation id."""
     epoch: int = 0
-    """How often an operator has accepted a loss. That decision overrides all records of earlier epochs."""
+    """The number of times an operator has accepted data loss. A higher epoch overrides all earlier records."""
 
     @property
     def rank(self) -> tuple[int, int, int]:
-        """Newer records have a higher rank."""
+        """The sort key of the record, which is higher for newer records."""
         return self.epoch, self.generation, self.serial
 
     @property
     def quorum(self) -> int:
-        """How many stores a recovery needs: a majority, or half of them where half may be lost."""
+        """The number of stores that a recovery needs: a majority, or half if the profile tolerates losing half."""
         count = len(self.stores)
         return min(count // 2 + 1, count - tolerated_losses(count))
 
