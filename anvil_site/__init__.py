@@ -1,4 +1,7 @@
-"""Composition root: settings, options, processes, listeners. May import anything; nothing imports it."""
+"""The composition root of Anvil, with its settings, options, processes and listeners.
+
+This package may import any other package. No other package imports it.
+"""
 
 from __future__ import annotations
 

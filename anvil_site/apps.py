@@ -1,4 +1,4 @@
-"""Registers the site's system checks and commands with Django. Starts nothing and opens nothing when loaded."""
+"""Registers the site's system checks and commands with Django, without starting or opening anything."""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""What the two listeners serve: the API port's composition of health pages, AuthZEN and S3, and the console.
+"""The ASGI applications of the API port and the console port.
 
-The order of the API port's questions is the order here; everything that is not the node's own page is S3.
+The API port routes a request to the health endpoints, AuthZEN or S3, in that order. S3 receives every request that is
+not for one of the node's own endpoints.
 """
 
 from __future__ import annotations
@@ -23,10 +24,10 @@ Receive = Callable[[], Awaitable[Message]]
 Application = Callable[[Any, Any, Any], Awaitable[None]]
 
 EVALUATION_PATH = "/access/v1/evaluation"
-"""As AuthZEN names it."""
+"""The path of the evaluation endpoint, as specified by AuthZEN."""
 _HARMLESS_ID = re.compile(rb"[A-Za-z0-9._:-]{1,64}")
 _CLIENTS_PARAMETERS = (b"X-Amz-", b"AWSAccessKeyId=", b"x-id=", b"Action=")
-"""Whoever sends one of them to `/` wants S3 or STS."""
+"""Query parameters that identify a request for `/` as an S3 or STS request."""
 _GRPC_ADVICE = "gRPC needs HTTP/2 up to the node, and this call came by HTTP/1.1. In nginx use grpc_pass for it."
 
 
@@ -38,8 +39,11 @@ def api_application(
     bucket_domains: Sequence[str],
     console_url: Callable[[Scope], str] = lambda scope: "",
 ) -> Application:
-    """`GET /` is ListBuckets when signed, else liveness, or the console for a browser that can reach it. A bucket's own
-    host has no pages but its keys."""
+    """Return the ASGI application of the API port.
+
+    A signed `GET /` is ListBuckets. An unsigned one is a liveness check, or a redirect for a browser that can reach the
+    console. A bucket's virtual host has no health endpoints, because its paths are object keys.
+    """
     suffixes = tuple(f".{domain}".encode() for domain in bucket_domains)
     if tracing.tracer.is_on:
         gateway = _traced(gateway)
@@ -84,20 +88,20 @@ def _is_for_the_node(scope: Scope, bucket_suffixes: tuple[bytes, ...]) -> bool:
 
 
 async def _redirect(send: Send, url: str) -> None:
-    """For this once: what browsers may remember would outlast a move of the console."""
+    """Send a temporary, uncacheable redirect, because the console's address may change."""
     headers = [(b"location", url.encode()), (b"cache-control", b"no-store"), (b"content-length", b"0")]
     await send({"type": "http.response.start", "status": 307, "headers": headers})
     await send({"type": "http.response.body"})
 
 
 def _is_grpc_call(scope: Scope) -> bool:
-    """One by HTTP/1.1: by HTTP/2 they have left before."""
+    """Return whether the request is a gRPC call over HTTP/1.1. Calls over HTTP/2 never reach this application."""
     content_type = next((value for name, value in scope["headers"] if name == b"content-type"), b"")
     return is_call(scope["method"], scope["query_string"], content_type)
 
 
 async def _refuse_grpc(send: Send) -> None:
-    """In gRPC's own way, which reaches the caller through a proxy: a status in the head, and no body."""
+    """Reject a gRPC call with a status in the headers and no body, which reaches the client through a proxy."""
     refusal = status_trailers(UNIMPLEMENTED, _GRPC_ADVICE)
     headers = [(b"content-type", b"application/grpc"), (b"content-length", b"0"), *refusal]
     await send({"type": "http.response.start", "status": 200, "headers": headers})
@@ -105,7 +109,7 @@ async def _refuse_grpc(send: Send) -> None:
 
 
 async def _no_lifespan(receive: Receive, send: Send) -> None:
-    """Start and end are the worker's business; the protocol is answered all the same."""
+    """Acknowledge ASGI lifespan events without acting on them. The worker handles startup and shutdown."""
     while True:
         message = await receive()
         await send({"type": f"{message['type']}.complete"})
@@ -114,7 +118,10 @@ async def _no_lifespan(receive: Receive, send: Send) -> None:
 
 
 class ConsoleApplication:
-    """Django behind its static files, loaded at the first request: most workers of most nodes never get one."""
+    """The ASGI application that serves the console's static files and Django views.
+
+    Both are loaded on the first request, because most workers never receive one.
+    """
 
     def __init__(self) -> None:
         self._lock = asyncio.Lock()
@@ -142,7 +149,7 @@ class ConsoleApplication:
 
 
 def _with_request_id(scope: Scope) -> str:
-    """The caller's X-Request-Id, or one made up and added to the request, so that all below agree on it."""
+    """Return the client's X-Request-Id if it is valid. Otherwise, generate one and set it on the request."""
     for name, value in scope["headers"]:
         if name == b"x-request-id" and _HARMLESS_ID.fullmatch(value):
             return str(value, "ascii")

@@ -1,6 +1,6 @@
-"""AuthZEN's Authorization API 1.0 on the API port: whether a permission follows from relationships.
+"""Implements the AuthZEN Authorization API 1.0, which checks whether relationships grant a permission.
 
-API gateways ask it by HTTP and JSON before they let a request through. Must not know: its path.
+API gateways call it on the API port, with JSON over HTTP, before they forward a request.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from dataplane.native.callers import Callers
 logger = logging.getLogger(__name__)
 
 MAX_BYTES: Final = 64 * 1024
-"""Of a question."""
+"""The maximum size of a request body."""
 _REQUEST_ID: Final = b"x-request-id"
 _STATUS: Final[tuple[tuple[type[errors.DomainError], int], ...]] = (
     (errors.AccessDenied, 403),
@@ -36,7 +36,7 @@ Message = MutableMapping[str, Any]
 
 
 class Evaluations:
-    """An ASGI application."""
+    """The ASGI application that serves AuthZEN evaluation requests."""
 
     def __init__(self, relations: Relations, callers: Callers) -> None:
         self._relations = relations
@@ -77,7 +77,7 @@ class Evaluations:
 
 
 def question_of(body: bytes) -> Question:
-    """Raises `InvalidArgument` with what is missing."""
+    """Parse the body of an evaluation request. Raise `InvalidArgument` if a field is missing or malformed."""
     try:
         document = json.loads(body)
     except (ValueError, RecursionError) as error:
@@ -100,7 +100,7 @@ def _text(document: Any, part: str, name: str) -> str:
 
 
 async def _read(receive: Callable[[], Awaitable[Message]]) -> bytes:
-    """Raises `InvalidArgument` for more than `MAX_BYTES`."""
+    """Read the request body. Raise `InvalidArgument` if it exceeds `MAX_BYTES`."""
     body = b""
     while True:
         message = await receive()
@@ -112,7 +112,10 @@ async def _read(receive: Callable[[], Awaitable[Message]]) -> bytes:
 
 
 class _Metadata:
-    """The headers in the form of gRPC metadata. The client's address and scheme come from the connection only."""
+    """An adapter that presents HTTP headers as gRPC metadata.
+
+    The client's address and scheme are always taken from the connection.
+    """
 
     def __init__(self, scope: Mapping[str, Any]) -> None:
         sent: dict[str, str] = {}

@@ -1,7 +1,7 @@
-"""System checks `anvil.E001` and on: what would make a node unsafe or send rows to the wrong database.
+"""Django system checks (`anvil.E001` and up) that detect unsafe configuration and incorrect database routing.
 
-`manage.py check` reports them; `anvil_serve` refuses to start on them. They read options, settings and models and open
-no connection.
+`manage.py check` reports the errors, and `anvil_serve` refuses to start if there are any. The checks read options,
+settings and models, and open no connections.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ def register() -> None:
 
 
 def check_options(**_: Any) -> list[checks.CheckMessage]:
-    """E006 for each wrong option; E001 for each secret that can be guessed."""
+    """Report E006 for each invalid option and E001 for each weak secret."""
     try:
         options = load_options(os.environ)
     except BadOptions as error:
@@ -56,7 +56,7 @@ def check_options(**_: Any) -> list[checks.CheckMessage]:
 
 
 def weak_secrets(options: Options) -> list[str]:
-    """Names of the variables whose secret has too few different characters or is a known sample."""
+    """Return the variables whose secret has too few distinct characters or contains a well-known example value."""
     secrets = {
         "JWT_SECRET": options.jwt_secret,
         "CLUSTER_SECRET": options.cluster_secret,
@@ -74,9 +74,10 @@ def _is_weak(secret: str | bytes) -> bool:
 
 
 def check_storage_paths(**_: Any) -> list[checks.CheckMessage]:
-    """E002 for a storage path that exists and cannot be used. One that does not exist is made at the first start.
+    """Report E002 for each storage path that exists but is unusable.
 
-    A store that has failed is no error while the node has others: it starts without it.
+    A missing path is created at the first start. A failed store is not an error if the node has other stores, because
+    the node starts without it.
     """
     try:
         paths = load_options(os.environ).storage_paths
@@ -101,7 +102,7 @@ def check_storage_paths(**_: Any) -> list[checks.CheckMessage]:
 
 
 def unusable(path: Path) -> str:
-    """Why a storage path cannot be used; "" where it can, or where it is still to be made."""
+    """Return the reason why a storage path is unusable, or "" if it is usable or does not exist yet."""
     try:
         if not path.exists():
             return ""
@@ -113,7 +114,7 @@ def unusable(path: Path) -> str:
 
 
 def check_routing(app_configs: Sequence[AppConfig] | None = None, **_: Any) -> list[checks.CheckMessage]:
-    """E003 for an app with tables that no database is assigned to, or to one that is not configured."""
+    """Report E003 for each app that has models but is not assigned to a configured database."""
     problems: list[checks.CheckMessage] = []
     for config in app_configs or apps.get_app_configs():
         if not any(True for _ in config.get_models()):
@@ -131,7 +132,7 @@ def check_routing(app_configs: Sequence[AppConfig] | None = None, **_: Any) -> l
 
 
 def check_relations(app_configs: Sequence[AppConfig] | None = None, **_: Any) -> list[checks.CheckMessage]:
-    """E004 for a foreign key or many-to-many relation from one database to the other."""
+    """Report E004 for each foreign key or many-to-many relation that crosses databases."""
     models = (model for config in app_configs or apps.get_app_configs() for model in config.get_models())
     return [
         checks.Error(
@@ -158,7 +159,7 @@ def crossing_relations(models: Iterable[type[Model]]) -> list[tuple[type[Model],
 
 
 def check_engines(**_: Any) -> list[checks.CheckMessage]:
-    """E005: leases, task queues and the hot path's SQL exist for PostgreSQL only."""
+    """Report E005 for a database other than PostgreSQL, which leases, task queues and hot-path SQL require."""
     return [
         checks.Error(
             f"The database {alias!r} runs on {database['ENGINE']!r}; Anvil runs on PostgreSQL only.", id="anvil.E005"
@@ -169,7 +170,7 @@ def check_engines(**_: Any) -> list[checks.CheckMessage]:
 
 
 def check_redis(**_: Any) -> list[checks.CheckMessage]:
-    """E007: the Redis client is an extra."""
+    """Report E007 if the cache backend is Redis and the optional Redis client is not installed."""
     backend = settings.CACHES["default"]["BACKEND"]
     if not backend.endswith(".RedisCache") or importlib.util.find_spec("redis") is not None:
         return []
@@ -180,7 +181,7 @@ def check_redis(**_: Any) -> list[checks.CheckMessage]:
 
 
 def check_model(**_: Any) -> list[checks.CheckMessage]:
-    """E008: the model in EMBEDDINGS_FOLDER lacks a file, or the extra that runs it."""
+    """Report E008 if the model in EMBEDDINGS_FOLDER lacks a file or the extra that runs it is not installed."""
     try:
         folder = load_options(os.environ).embeddings_folder
     except BadOptions:

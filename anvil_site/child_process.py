@@ -1,6 +1,6 @@
-"""What a child process does between fork and exec: tie its life to its parent's, and give up root.
+"""Prepares a child process between fork and exec, using Linux's prctl and capabilities.
 
-Knows Linux's prctl and capabilities; must not know what is being started.
+The child drops root privileges and receives a signal when its parent dies.
 """
 
 from __future__ import annotations
@@ -44,9 +44,9 @@ class Account:
 
 
 def unprivileged_account() -> Account | None:
-    """None unless this process is root; else the account its database child runs under.
+    """Return the account to run the database under, or None if this process is not root.
 
-    `anvil` if the machine has such an account, else `nobody`. Raises LookupError where neither exists.
+    The account is `anvil` if it exists, and otherwise `nobody`. Raise LookupError if neither exists.
     """
     if os.geteuid() != 0:
         return None
@@ -67,7 +67,7 @@ def account_of(path: Path) -> Account | None:
 
 
 def can_traverse(path: Path, account: Account) -> bool:
-    """Whether `account` can pass every directory above `path` by the plain mode bits."""
+    """Return whether the mode bits allow `account` to traverse every parent directory of `path`."""
     for parent in path.resolve().parents:
         status = parent.stat()
         if status.st_uid == account.uid:
@@ -84,11 +84,11 @@ def can_traverse(path: Path, account: Account) -> bool:
 def before_exec(
     death_signal: signal.Signals, account: Account | None = None, *, search_all_paths: bool = False
 ) -> Callable[[], None]:
-    """A `preexec_fn`: optionally become `account`, then die by `death_signal` when the parent's thread dies.
+    """Return a `preexec_fn` that switches to `account`, if given, and sets the parent-death signal.
 
-    The kernel ties the signal to the *thread* that forks: call Popen from a thread that lives as long as
-    the child should, the main one. `search_all_paths` leaves the child CAP_DAC_READ_SEARCH, so that it
-    reaches its own files below directories closed to others without any mode being changed.
+    The kernel sends `death_signal` when the forking *thread* exits, so call Popen from a thread that outlives the
+    child, such as the main thread. With `search_all_paths`, the child retains CAP_DAC_READ_SEARCH and can reach its
+    files under private directories without any change of permissions.
     """
     parent_pid = os.getpid()
 

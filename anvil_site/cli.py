@@ -1,10 +1,11 @@
-"""The console script `anvil`, and what `manage.py` runs: Django's commands, in both spellings, on the right database.
+"""The entry point of `anvil` and `manage.py`, which translates a command line and runs the Django command.
 
-`anvil serve` is `anvil_serve`; `anvil admin regions create --name R` is `regions_create --name R`; `anvil repair run`
-is `repair_run`, `anvil policy explain` is `policies_explain`. A command that needs the databases finds them as
-`database_access.py` says.
+For example, `anvil serve` runs `anvil_serve`, `anvil admin regions create` runs `regions_create`, `anvil repair run`
+runs `repair_run`, and `anvil policy explain` runs `policies_explain`. Both spellings are accepted. See
+`database_access.py` for how a command locates the databases.
 
-Each step loads only what it needs: words are looked up, then arguments are read, then databases and models follow.
+Each step imports only what it needs: the command is looked up, its arguments are parsed, and only then are the
+databases and models loaded.
 """
 
 from __future__ import annotations
@@ -57,9 +58,9 @@ _WITHOUT_DATABASE = frozenset(
     )
 )
 MIGRATE = "migrate"
-"""The only command besides `anvil_serve` and `recover` that makes a database where there is none."""
+"""The only command besides `anvil_serve` and `recover` that creates a missing database."""
 READ_LATER = frozenset(("repair_run", "verify"))
-"""Commands whose arguments are made of what they do."""
+"""Commands whose arguments cannot be parsed early, because defining them requires the command's implementation."""
 DJANGO_ON_THE_DATABASE = frozenset(
     (
         "changepassword",
@@ -178,7 +179,7 @@ def _run_for_user(arguments: Sequence[str]) -> NoReturn:
 
 
 def _following_words() -> Mapping[str, Sequence[str]]:
-    """`admin` is followed by `apps`, `buckets` ..., `admin apps` by `create`, `delete` ..."""
+    """Return the shell completions for each command prefix, such as `create` and `delete` for `admin apps`."""
     found: dict[str, list[str]] = {}
     for name in sorted(own_commands()):
         words = spelled(name).split()[1:]
@@ -190,8 +191,11 @@ def _following_words() -> Mapping[str, Sequence[str]]:
 
 
 def translate(arguments: Sequence[str]) -> list[str]:
-    """`admin NOUN VERB ...` -> `NOUN_VERB ...`, `repair VERB ...` -> `repair_VERB ...`; any other first word
-    by its other spelling, if it has one. What is no whole command is a question for `help`."""
+    """Translate a command line into a Django command name and its arguments.
+
+    `admin NOUN VERB` becomes `NOUN_VERB`, `repair VERB` becomes `repair_VERB`, and aliases are resolved. An incomplete
+    command becomes a call of `help`.
+    """
     match list(arguments):
         case ["help", group, *_] as asked if group in _GROUPS:
             command = translate([*asked[1:], "--help"])
@@ -217,7 +221,7 @@ def _name(noun: str, verb: str) -> str:
 
 @functools.cache
 def own_commands() -> frozenset[str]:
-    """By the names of their files: nothing is imported."""
+    """Return the names of Anvil's management commands by listing their files, without importing them."""
     return frozenset(name for directory in _COMMAND_DIRECTORIES for name in _names_in(directory))
 
 
@@ -226,7 +230,7 @@ def _names_in(directory: str) -> frozenset[str]:
 
 
 def _read_arguments(arguments: Sequence[str]) -> None:
-    """Ends the process where they are wrong or ask for help: before there is a database or anything large in memory."""
+    """Exit on invalid arguments or a request for help, before any database or large module is loaded."""
     name, *rest = arguments
     known = own_commands() | DJANGO_ON_THE_DATABASE | DJANGO_WITHOUT_DATABASE | COMMANDS.keys()
     if name not in known:
@@ -241,7 +245,7 @@ def _read_arguments(arguments: Sequence[str]) -> None:
 
 
 def _verbs(group: str, noun: str = "") -> str:
-    """One line for each noun of the group, or for the one that is named, with all its verbs."""
+    """Return a help line that lists the verbs of each noun in the group, or only those of `noun`."""
     verbs: dict[str, list[str]] = {}
     for name in sorted(own_commands()):
         words = spelled(name).split()[1:]
@@ -252,7 +256,7 @@ def _verbs(group: str, noun: str = "") -> str:
 
 
 def _explain(group: str, words: Sequence[str]) -> NoReturn:
-    """What could follow `anvil admin ...`. Words that lead nowhere are a mistake."""
+    """Print the subcommands of a command group and exit. Unknown words are reported as a usage error."""
     noun = next(iter(words), "") if group == "admin" else ""
     noun = _OLDER_NOUNS.get(noun, noun)
     known = _verbs(group, f" {noun}" if noun else "")
@@ -314,7 +318,7 @@ def _connect(command: str) -> None:
 
 
 def _is_served(layout: Layout) -> bool:
-    """Whether a node runs there that has migrated its databases."""
+    """Return whether a node is running on this layout, in which case its databases are already migrated."""
     from anvil_site.node.processes.running_node import read_running_node  # noqa: PLC0415
 
     try:

@@ -1,4 +1,4 @@
-"""Leads a browser that opens the S3 port to the console, where it can reach that."""
+"""Determines the console URL to redirect a browser to when it opens the S3 port."""
 
 from __future__ import annotations
 
@@ -16,25 +16,27 @@ _EVERYWHERE: Final = ("0.0.0.0", "::", "")  # noqa: S104 - compared, not bound
 
 @dataclass(frozen=True, slots=True)
 class ConsoleAddress:
-    """Host and port of both listeners as bound, `host:port`."""
+    """The bound addresses of the API and console listeners, as `host:port`."""
 
     api: str
     console: str
     allowed_hosts: Sequence[str]
-    """Of the console."""
+    """The host names that the console accepts."""
     origins: Sequence[str] = ()
-    """Where a proxy serves the console (ADMIN_TRUSTED_ORIGINS)."""
+    """The origins at which a proxy serves the console (ADMIN_TRUSTED_ORIGINS)."""
 
     def url_for(self, scope: Mapping[str, Any]) -> str:
-        """For an unsigned `GET /`. "" for other clients, and where the console is out of reach."""
+        """Return the console URL for an unsigned `GET /`, or "" unless the client is a browser that can reach it."""
         headers = dict(scope["headers"])
         if scope["method"] != "GET" or b"text/html" not in headers.get(b"accept", b""):
             return ""
         return self._beside(scope, headers) or next((f"{origin}/admin/" for origin in self.origins), "")
 
     def _beside(self, scope: Mapping[str, Any], headers: Mapping[bytes, bytes]) -> str:
-        """On the host at which this browser found the S3 port; "" behind a proxy, or where the console is bound to
-        another address."""
+        """Return the console URL on the host that the browser used for the S3 port.
+
+        Return "" if the request came through a proxy or the console is bound to another address.
+        """
         if scope.get("scheme") != "http" or not PROXY_HEADERS.isdisjoint(headers):
             return ""
         try:
@@ -51,7 +53,7 @@ class ConsoleAddress:
 
 
 def _is_same(console: str, server: Sequence[Any] | None) -> bool:
-    """Whether the S3 port was reached at the console's address."""
+    """Return whether the request arrived at the IP address that the console is bound to."""
     if not server:
         return False
     try:

@@ -1,4 +1,4 @@
-"""The console behind a proxy that ends TLS: its links say https, and browsers send its cookies by https only."""
+"""Adapts the console to a TLS-terminating proxy, so that links use HTTPS and cookies are marked Secure."""
 
 from __future__ import annotations
 
@@ -10,9 +10,11 @@ if TYPE_CHECKING:
 
 
 class TlsConsole:
-    """`origins`: where the operator says that browsers find the console (ADMIN_TRUSTED_ORIGINS). A request for one of
-    their hosts came by that origin's scheme, whatever headers a proxy adds. Other requests have the scheme that the
-    listener gave them, which believes trusted proxies."""
+    """ASGI middleware that sets the scheme of console requests and marks cookies as Secure over HTTPS.
+
+    A request for the host of an HTTPS origin in `origins` (ADMIN_TRUSTED_ORIGINS) is treated as HTTPS regardless of
+    proxy headers. Other requests retain the scheme set by the listener, which honors trusted proxies.
+    """
 
     def __init__(self, console: Application, origins: Iterable[str]) -> None:
         self._console = console

@@ -21,7 +21,7 @@ T = TypeVar("T")
 
 TIMEOUT_SECONDS = 5.0
 START_TIMEOUT_SECONDS = 30.0
-"""At a start, drives may have to spin up first."""
+"""The timeout at startup, when drives may have to spin up first."""
 _PROBE_FILE = ".write-probe"
 
 _abandoned: dict[Future[Any], Path] = {}
@@ -36,7 +36,7 @@ class DriveTimeout(OSError):
 
 
 class DriveCall(Generic[T]):
-    """One call of `function(path)`, started at once."""
+    """A call of `function(path)` that starts immediately in a background thread."""
 
     def __init__(self, path: Path, function: Callable[[Path], T]) -> None:
         self._path = path

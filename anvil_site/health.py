@@ -1,7 +1,7 @@
-"""Liveness, readiness, summary and metrics as a bare ASGI application: `/`, `/ready`, `/health*`, `/metrics`.
+"""Serves the liveness, readiness, health and metrics endpoints: `/`, `/ready`, `/health*` and `/metrics`.
 
-A check is an async callable that returns a detail to show or raises `CheckFailed`. Answers are kept for a second
-and computed once for all who ask meanwhile, so that a storm of probes costs nothing. Must not know S3.
+A check is an async callable that returns a detail message or raises `CheckFailed`. Results are shared between
+concurrent requests and cached for a second, so frequent probes are cheap.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ from dataplane.shards.store_health import StoreProber
 KEEP_SECONDS = 1.0
 CHECK_TIMEOUT_SECONDS = 3.0
 ONE_SERVER_TIMEOUT_SECONDS = 2
-"""Of those that a database's URL names: there must be time for the next."""
+"""The connection timeout for each server in a database URL, which leaves time to try the next one."""
 STORE_TIMEOUT_SECONDS = 2.0
-"""Shorter than the whole check may take, so that one hanging drive does not fail it."""
+"""The timeout for probing a store. It is below the check's timeout, so one hung drive does not fail the check."""
 _DETAIL_LIMIT_CHARACTERS = 300
 
 Check = Callable[[], Awaitable[str]]
@@ -40,7 +40,7 @@ HEALTH_PATHS = frozenset({"/", "/ready", "/health", "/health/live", "/health/rea
 
 
 class CheckFailed(Exception):
-    """`str()` says what is wrong, for an operator."""
+    """A health check failed. The message describes the problem to the operator."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +51,7 @@ class CheckResult:
 
 
 class Readiness:
-    """Runs the named checks side by side, each within a deadline; keeps the results for `KEEP_SECONDS`."""
+    """Runs the readiness checks concurrently, each with a timeout, and caches the results for `keep_seconds`."""
 
     def __init__(self, checks: Mapping[str, Check], *, keep_seconds: float = KEEP_SECONDS) -> None:
         self._checks = dict(checks)
@@ -62,7 +62,7 @@ class Readiness:
         self._draining = False
 
     def drain(self) -> None:
-        """From now on the node is not ready: it finishes what it has."""
+        """Report the node as not ready from now on, while it finishes its in-flight requests."""
         self._draining = True
 
     async def results(self) -> dict[str, CheckResult]:
@@ -90,7 +90,7 @@ async def _run(check: Check) -> CheckResult:
 
 
 class HealthApplication:
-    """The ASGI application of `HEALTH_PATHS`."""
+    """The ASGI application that serves `HEALTH_PATHS`."""
 
     def __init__(
         self,
@@ -100,7 +100,10 @@ class HealthApplication:
         about: Mapping[str, Any],
         supervisor_pid: int,
     ) -> None:
-        """`about` is shown by `/health`: node id, region and the like; nothing secret."""
+        """Create the application.
+
+        `/health` publishes `about` (node id, region and so on), which must not contain secrets.
+        """
         self._readiness = readiness
         self._exposition = exposition
         self._about = dict(about)
@@ -170,8 +173,10 @@ async def _reply(
 
 
 def database_check(url: str, expected: frozenset[Migration], *, remark: Callable[[], str] = str) -> Check:
-    """The database accepts a connection, answers, and has every migration of this code. `remark`: what else to say of
-    it; "" for nothing."""
+    """Return a check that the database responds and has all `expected` migrations.
+
+    `remark` returns extra text for the detail message, or "".
+    """
 
     async def check() -> str:
         try:
@@ -196,7 +201,7 @@ def database_check(url: str, expected: frozenset[Migration], *, remark: Callable
 
 
 def storage_check(stores: Sequence[StoreRecord]) -> Check:
-    """At least one store takes writes; the detail names those that do not."""
+    """Return a check that at least one store is writable. Its detail message lists those that are not."""
     prober = StoreProber(stores, timeout_seconds=STORE_TIMEOUT_SECONDS)
 
     async def check() -> str:
@@ -210,8 +215,10 @@ def storage_check(stores: Sequence[StoreRecord]) -> Check:
 
 
 def members_check(alive: Callable[[], int], waiting: Callable[[], str], apart: Callable[[], int]) -> Check:
-    """The node is in its cluster, if only with itself. `waiting`: why it is not; "" where it is. `apart`: how many
-    others should be with it and are not."""
+    """Return a check that the node has joined its cluster, even as the only member.
+
+    `waiting` returns the reason why it has not joined, or "". `apart` returns the number of unreachable peers.
+    """
 
     async def check() -> str:
         if reason := waiting():

@@ -7,28 +7,31 @@ from pathlib import Path
 
 
 class StorageError(Exception):
-    """A storage path cannot be used. `str()` says which, why and what to do."""
+    """A storage path is unusable. The message gives the path, the reason and the remedy."""
 
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """`root` is the primary store, at first the first entry of STORAGE_PATH. It also holds shards."""
+    """The paths of the node's files under `root`, the primary store.
+
+    The primary store is initially the first entry of STORAGE_PATH, and also holds shards.
+    """
 
     root: Path
 
     @property
     def postgres(self) -> Path:
-        """The embedded database."""
+        """The directory of the embedded database."""
         return self.root / "postgres"
 
     @property
     def control_file(self) -> Path:
-        """The embedded database cannot be used without this file."""
+        """The `pg_control` file, without which the embedded database is unusable."""
         return self.postgres / "data" / "global" / "pg_control"
 
     @property
     def restoring(self) -> Path:
-        """The embedded database while it is rebuilt from a mirror."""
+        """The directory in which the embedded database is rebuilt from a mirror."""
         return self.root / "postgres.restoring"
 
     @property
@@ -51,12 +54,12 @@ class Layout:
 
     @property
     def credentials(self) -> Path:
-        """What a first start made, in a form that shells can source (0600)."""
+        """The credentials created at the first start, as a file that a shell can source (mode 0600)."""
         return self.root / "credentials.env"
 
     @property
     def node(self) -> Path:
-        """What the node is, for ever."""
+        """The directory of the node's persistent identity and state."""
         return self.root / "node"
 
     @property
@@ -69,22 +72,22 @@ class Layout:
 
     @property
     def known_mounts(self) -> Path:
-        """Which storage paths were mount points."""
+        """The file that records which storage paths were mount points."""
         return self.node / "mounts.json"
 
     @property
     def known_members(self) -> Path:
-        """Where other nodes of its cluster were last reached."""
+        """The file that records the last known addresses of the other cluster members."""
         return self.node / "members.json"
 
     @property
     def run(self) -> Path:
-        """What concerns the running node only; emptied at each start."""
+        """The directory of runtime state, which is emptied at each start."""
         return self.root / "run"
 
     @property
     def logs(self) -> Path:
-        """Log lines that are on their way to the console."""
+        """The directory of log lines awaiting delivery to the console."""
         return self.root / "logs"
 
     @property

@@ -1,8 +1,8 @@
-"""`make cluster`: some nodes on this machine with one PostgreSQL for all of them, to try a cluster out.
+"""Implements `make cluster`, which runs a trial cluster on this machine with one shared PostgreSQL server.
 
-Everything lies in one directory: `postgres/`, `secrets/`, `credentials.env`, and for each node its storage path, its
-log, and an env file with all its options, by which it can be started again by hand. This process makes the database and
-the first app, starts the nodes as an operator would, and drains them at its end. Must not know what a node does.
+One directory holds `postgres/`, `secrets/`, `credentials.env`, and each node's storage path, log and env file. The env
+file contains all options needed to restart the node manually. This process creates the database and the first app,
+starts the nodes as an operator would, and drains them on exit.
 """
 
 from __future__ import annotations
@@ -39,26 +39,26 @@ from anvil_site.node.start.durable_files import create_private, make_private_dir
 
 HOST = "127.0.0.1"
 MOST_NODES = 12
-"""As many as the widest profile wants; a machine of its own each would be better by then."""
+"""The maximum number of nodes, which is enough for the widest erasure coding profile."""
 PORTS_APART = 10
 _CONNECTIONS_OF_A_NODE = 100
-"""To the databases, with one worker."""
+"""The number of database connections allowed for a node with one worker."""
 _LOOK_SECONDS = 0.1
 _LOG_LINES = 5
 
 
 class CannotRun(Exception):
-    """`str()` says why, and where to look."""
+    """The cluster cannot start. The message gives the reason and the log to check."""
 
 
 @dataclass(slots=True)
 class Node:
-    """One of them; `process` is None before its start and once it has ended."""
+    """A node of the local cluster. `process` is None before it starts and after it exits."""
 
     name: str
     directory: Path
     ports: tuple[int, int, int]
-    """Of the API, the console and the peers."""
+    """The API, console and cluster ports."""
     process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -78,7 +78,7 @@ class Node:
         return self.directory / f"{self.name}.log"
 
     def start(self) -> None:
-        """From the main thread: the node drains when this process dies."""
+        """Start the node. Call this from the main thread, so that the node drains when this process dies."""
         environment = {name: value for name, value in os.environ.items() if name not in _variables()}
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(
@@ -106,7 +106,7 @@ class Node:
 
 
 class LocalCluster:
-    """`run()` blocks until SIGINT or SIGTERM; a second one ends the nodes without draining."""
+    """A cluster of nodes on this machine. SIGINT or SIGTERM drains the nodes, and a second signal kills them."""
 
     def __init__(self, directory: Path, nodes: int, first_port: int) -> None:
         self._layout = Layout(directory)
@@ -121,7 +121,7 @@ class LocalCluster:
         self._signals = 0
 
     def run(self) -> None:
-        """Raises `CannotRun`, `EmbeddedPostgresError` and `BadOptions`."""
+        """Run the cluster until a signal arrives. May raise `CannotRun`, `EmbeddedPostgresError` or `BadOptions`."""
         for sign in (signal.SIGINT, signal.SIGTERM):
             signal.signal(sign, self._on_signal)
         try:
@@ -141,7 +141,7 @@ class LocalCluster:
         self._signals += 1
 
     def _make_ready(self) -> None:
-        """The databases, their tables, the secrets, the first app, and the options of each node."""
+        """Create the databases, tables, secrets and first app, and write each node's env file."""
         create_databases(self._postgres.url("postgres"))
         for variable in _variables():  # what this terminal set for some other node
             os.environ.pop(variable, None)
@@ -173,7 +173,7 @@ class LocalCluster:
             write_private(node.env_file, text.encode())
 
     def _wait_until_ready(self) -> bool:
-        """False where it was told to stop meanwhile."""
+        """Wait until all nodes are ready. Return False if a signal interrupts the wait."""
         waiting = list(self._nodes)
         while waiting and not self._signals:
             for node in self._nodes:
@@ -184,7 +184,7 @@ class LocalCluster:
         return not waiting and not self._signals
 
     def _watch(self) -> None:
-        """A node that ends is not started again: to see what the others do without it is what this is for."""
+        """Report nodes that exit. They are not restarted, so that the user can observe the cluster without them."""
         while not self._signals:
             for node in self._nodes:
                 if node.process is not None and (status := node.process.poll()) is not None:
@@ -225,13 +225,13 @@ class LocalCluster:
 
 
 def _variables() -> set[str]:
-    """Of all options, but those that only say what is logged."""
+    """Return the environment variables of all options except the LOG_ options."""
     names = {variable for option in OPTIONS for variable in option.variables if not variable.startswith("LOG_")}
     return names | {f"{name}_FILE" for name in names}
 
 
 def _provision(layout: Layout, first: Node) -> None:
-    """What a single node makes for itself: tables, a tenant, an app with all rights, a console user."""
+    """Create the tables, a tenant, an app with full permissions and a console user, as a single node does."""
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
     import django  # noqa: PLC0415 - its settings read the environment
 

@@ -1,6 +1,6 @@
-"""Log lines on their way to the console: each process appends to a small file of its own, one worker empties them.
+"""Spools log lines for the console. Each process appends to its own small file, and one worker collects them.
 
-Files, so that the last words of a process that died arrive too. Must not know: what a line says.
+Files are used so that the last lines of a crashed process are delivered too.
 """
 
 from __future__ import annotations
@@ -10,18 +10,18 @@ from pathlib import Path
 from typing import Final
 
 LIMIT_BYTES: Final = 1 << 20
-"""Of each file, while nobody empties it; further lines are only on standard error."""
+"""The maximum size of an uncollected file. Further lines are written only to standard error."""
 _TAKEN: Final = ".taken"
 
 
 class LogFile:
-    """What a logging handler writes to."""
+    """A file-like object through which a logging handler appends to a spool file."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
 
     def write(self, line: str) -> None:
-        """Opened each time: it is renamed to be read, and lines are rare."""
+        """Append a line. The file is reopened each time, because the collector renames it and lines are rare."""
         try:
             with self._path.open("ab") as file:
                 if file.tell() < LIMIT_BYTES:
@@ -30,18 +30,20 @@ class LogFile:
             pass  # before the first start has made the folder, or a full drive: standard error has the line
 
     def flush(self) -> None:
-        """Nothing waits here."""
+        """Do nothing, because writes are not buffered."""
 
 
 def taken_lines(directory: Path) -> Iterator[bytes]:
-    """Of the files that `take_files` set aside."""
+    """Yield the lines of the files that `take_files` set aside."""
     for path in sorted(directory.glob(f"*{_TAKEN}")):
         yield from path.read_bytes().splitlines()
 
 
 def take_files(directory: Path) -> None:
-    """Deletes what was set aside before, which was read, and sets aside what was written since. Between two calls a
-    writer that had opened its file is done with it."""
+    """Delete the files that were set aside and read, and set aside the current ones.
+
+    The interval between calls gives a writer that has a file open time to finish.
+    """
     for path in directory.glob(f"*{_TAKEN}"):
         path.unlink()
     for path in directory.glob("*.jsonl"):

@@ -1,8 +1,8 @@
-"""Logging of every process: one event a line on stderr, as JSON or for people, with the request's id, without secrets.
+"""Configures logging to stderr: one event per line, as JSON or text, with the request id and without secrets.
 
-Everything below `anvil_site` logs through the standard library with `extra=` fields; only this module knows how a
-line looks. A reader that does not keep up blocks nobody: lines go through a bounded queue and are counted when it
-is full.
+Other packages log through the standard library with `extra=` fields, and only this module defines the format. Lines
+pass through a bounded queue, so a slow reader never blocks the process. When the queue is full, lines are dropped and
+counted.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ QUEUE_LIMIT_LINES = 10_000
 _FLUSH_SECONDS = 2.0
 
 request_id: ContextVar[str] = ContextVar("request_id", default="")
-"""The request that the running code serves; set by the edges, added to every line."""
+"""The id of the current request, which the entry points set and every log line includes."""
 
 _request_ids: list[ContextVar[str]] = [request_id]
 
 
 def also_read(variable: ContextVar[str]) -> None:
-    """Another place where an edge keeps the id of its requests."""
+    """Register another context variable from which to read the request id."""
     if variable not in _request_ids:
         _request_ids.append(variable)
 
@@ -61,7 +61,10 @@ EventDict = MutableMapping[str, Any]
 
 
 class BoundedStream(logging.Handler):
-    """Formats in the caller's thread, writes in its own; drops and counts lines when the queue is full."""
+    """A log handler that formats in the caller's thread and writes in a background thread.
+
+    It drops and counts lines when its queue is full.
+    """
 
     def __init__(self, stream: TextIO | LogFile, limit_lines: int = QUEUE_LIMIT_LINES) -> None:
         super().__init__()
@@ -80,7 +83,7 @@ class BoundedStream(logging.Handler):
             self.handleError(record)
 
     def close(self) -> None:
-        """Writes what is queued, for a bounded time."""
+        """Flush the queued lines, with a timeout, and close the handler."""
         try:
             self._lines.put(None, timeout=_FLUSH_SECONDS)
         except queue.Full:
@@ -107,10 +110,10 @@ def configure(
     stream: TextIO | None = None,
     folder: Path | None = None,
 ) -> None:
-    """Sets the root logger up; a second call replaces the first. `process` names the process in every line.
+    """Configure the root logger, replacing any earlier configuration.
 
-    `access_log` also logs a line for each request. `form` is a value of LOG_FORMAT. `folder` gets a copy of all lines
-    but these, for the console.
+    `process` is the process name included in every line. `access_log` enables a line for each request. `form` is a
+    value of LOG_FORMAT. If `folder` is given, all lines except the access log are also written there for the console.
     """
     stream = stream or sys.stderr
     handler = BoundedStream(stream)
@@ -142,7 +145,7 @@ def set_level(level: str, *, access_log: bool = False) -> None:
 
 
 def redact(_: Any, __: str, event: EventDict) -> EventDict:
-    """A structlog processor: no secret leaves in a field or in a text."""
+    """Remove secrets from the fields and message of an event. This is a structlog processor."""
     return {name: _clean(name, value) for name, value in event.items()}
 
 
@@ -161,7 +164,7 @@ def _clean(name: str, value: Any) -> Any:
 
 
 def clean_text(text: str) -> str:
-    """`text` without the secrets that URLs and headers carry."""
+    """Return `text` with the secrets in URLs and authorization headers redacted."""
     for pattern, replacement in _SECRET_TEXTS:
         text = pattern.sub(replacement, text)
     return text
@@ -177,7 +180,7 @@ _CONTROL = re.compile(r"[^\n\t -~\u00a0-\U0010ffff]")
 
 
 def _for_people(_: Any, __: str, event: EventDict) -> EventDict:
-    """The time of day, who speaks, and neither module nor process number; nothing that moves a terminal's cursor."""
+    """Prepare an event for text output: show only the time and process name, and escape control characters."""
     event["timestamp"] = datetime.fromisoformat(event["timestamp"]).astimezone().strftime("%H:%M:%S")
     event["logger"] = event.pop("process")
     del event["pid"]

@@ -1,1 +1,1 @@
-"""How the console writes dates: Django looks here for `<language>/formats.py`."""
+"""The console's date formats. Django loads `<language>/formats.py` from this package."""

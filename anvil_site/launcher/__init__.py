@@ -1,7 +1,7 @@
-"""What is installed as the package `anvil_store`, with all of Anvil's own packages inside: the command `anvil`.
+"""The entry point of the `anvil` command, installed as the package `anvil_store` with all other packages inside it.
 
-`control`, `dataplane` and `gossip` are also packages of others. Where both are installed, this process and its children
-find ours first, and every other program finds the others'.
+Unrelated projects also use the names `control`, `dataplane` and `gossip`. If both are installed, this process and its
+children import Anvil's packages, and other programs are unaffected.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import sys
 
 
 def root() -> str:
-    """The directory that holds `anvil_site` and its neighbours: `anvil_store` itself, or the checkout."""
+    """Return the directory that contains Anvil's packages: `anvil_store` itself, or the source checkout."""
     folder = os.path.dirname(os.path.abspath(__file__))  # noqa: PTH100, PTH120 - pathlib would cost each command 10 ms
     while not os.path.isdir(os.path.join(folder, "anvil_site")):  # noqa: PTH112, PTH118
         folder = os.path.dirname(folder)  # noqa: PTH120

@@ -1,4 +1,4 @@
-"""`python -m anvil_store` is the command `anvil`, where the script of that name is not at hand."""
+"""Runs the `anvil` command as `python -m anvil_store`, for use when the script is not on the path."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""As in the logs and commands, with the zone: who reads it at night compares it with them."""
+"""Date formats that match the logs and commands and include the time zone, so that times are easy to compare."""
 
 from __future__ import annotations
 
