@@ -1,8 +1,8 @@
-"""Which requests of peers were taken lately, remembered by all workers of a node together: none is taken twice.
+"""Detects replayed peer requests with a nonce table that all workers of a node share.
 
-A table in memory that the processes share: eight bytes of each nonce and when it came. It holds what can come within
-the time for which a request is valid; where more comes, the oldest neighbour is forgotten first. Made by the
-supervisor, inherited as a descriptor. Linux: an anonymous memory file. Must not know: what was asked.
+Each entry holds eight bytes of a nonce and its arrival time. The table is sized for the requests that can arrive during
+a request's validity period. If more arrive, the oldest neighbouring entry is evicted. The supervisor creates the table
+as an anonymous memory file (Linux only), and workers inherit its descriptor.
 """
 
 from __future__ import annotations
@@ -14,29 +14,33 @@ import struct
 from dataplane.transport.peer_proof import WINDOW_SECONDS
 
 PLACES = 1 << 18
-"""3 MiB: two thousand writes and deletes a second, for as long as each is remembered."""
+"""The number of table entries. They take 3 MiB and allow for 2,000 writes and deletes per second."""
 KEPT_SECONDS = 2 * WINDOW_SECONDS + 1
-"""A request may come from a clock that is ahead by the whole window, and be valid until it is behind by as much."""
+"""How long a nonce is retained.
+
+The sender's clock may be a full window ahead, and the request stays valid until its timestamp is a full window in the
+past.
+"""
 
 _ENTRY = struct.Struct("=QI")
 _NEIGHBOURS = 8
 
 
 def create_nonce_table() -> int:
-    """The descriptor of an empty table; inheritable."""
+    """Create an empty nonce table and return its inheritable file descriptor."""
     descriptor = os.memfd_create("anvil-nonces", 0)
     os.ftruncate(descriptor, PLACES * _ENTRY.size)
     return descriptor
 
 
 class SeenNonces:
-    """One process's view of the table."""
+    """One process's mapping of the shared nonce table."""
 
     def __init__(self, descriptor: int) -> None:
         self._memory = mmap.mmap(descriptor, PLACES * _ENTRY.size)
 
     def is_new(self, nonce: str, now: float) -> bool:
-        """Remembers the nonce (hexadecimal, random) and says whether it had not been seen. `now` in Unix seconds."""
+        """Record a random hexadecimal nonce and return whether it was new. `now` is in Unix seconds."""
         name, first = int(nonce[:16], 16) or 1, int(nonce[16:24], 16)
         places = [(first + step) % PLACES * _ENTRY.size for step in range(_NEIGHBOURS)]
         # Not locked: two copies that come to two processes in the same instant do the same thing at once.

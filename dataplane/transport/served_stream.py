@@ -1,7 +1,4 @@
-"""Connections of peers that speak in messages: this node's end of them, one request after the other.
-
-Must not know: what is asked, what the bytes mean.
-"""
+"""Implements the server side of message-based peer connections, which carry one request at a time."""
 
 from __future__ import annotations
 
@@ -22,11 +19,11 @@ from dataplane.transport.peer_talks import HeldBytes
 logger = logging.getLogger(__name__)
 
 IDLE_SECONDS: Final = 180.0
-"""Peers close a connection that they do not use well before."""
+"""The idle timeout of a connection. Peers close unused connections well before it expires."""
 
 
 class ServedStream(MessageWire):
-    """What a handler of `PeerServer` talks to, for one request after the other."""
+    """A peer connection on which `PeerServer` handlers receive requests and send responses, one at a time."""
 
     def __init__(
         self,
@@ -35,9 +32,10 @@ class ServedStream(MessageWire):
         memory: ByteBudget,
         step_seconds: float,
     ) -> None:
-        """`admitted` is the request that began it; `serve` gets the path of each further one.
+        """Set up the stream for `admitted`, the request that opened the connection.
 
-        `step_seconds`: how long the peer may take for the next message of a request.
+        `serve` is called with the path of each later request. `step_seconds` is the timeout for the next message within
+        a request.
         """
         super().__init__(Seal(admitted.key, asks=False))
         self.sender = admitted.sender
@@ -52,7 +50,7 @@ class ServedStream(MessageWire):
         self._serving = False
         self._stopping = False
         self._since = self.loop.time()
-        """When the message that is waited for was first waited for."""
+        """The time at which the wait for the next message began."""
         self._timer: asyncio.TimerHandle | None = None
 
     @property
@@ -85,7 +83,7 @@ class ServedStream(MessageWire):
     # -- one request ---------------------------------------------------------------------------------------------
 
     async def hear(self) -> Message:
-        """Raises `BadMessage` and ConnectionError."""
+        """Receive the next message. Raises `BadMessage` or `ConnectionError`."""
         if self._next is not None:
             message, self._next = self._next, None
             return message
@@ -93,7 +91,7 @@ class ServedStream(MessageWire):
         return await self.receive(self.hold)
 
     async def hold(self, count: int) -> None:
-        """Waits until there is memory for so many bytes; what was held for the message before is given back."""
+        """Release the memory reserved for the previous message and wait until `count` bytes are reserved."""
         await self._held.hold(count)
 
     async def answer(
@@ -103,7 +101,7 @@ class ServedStream(MessageWire):
         await self.drained()
 
     async def _run(self) -> None:
-        """Until the peer closes the connection, or breaks a rule."""
+        """Serve requests until the peer closes the connection or violates the protocol."""
         try:
             await self.receive(self.hold)
             self.seal = self._renewed
