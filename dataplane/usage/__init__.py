@@ -1,1 +1,1 @@
-"""What buckets and tenants hold against what they may."""
+"""Enforces bucket and tenant quotas and collects live request traces."""

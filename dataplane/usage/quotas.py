@@ -1,9 +1,9 @@
-"""Quotas: whether what is about to be written still fits. Deletes are never asked.
+"""Checks writes against bucket and tenant quotas. Deletes are never checked.
 
-The database knows what is held, to the moment. A worker asks it again after some seconds, or earlier once it has
-itself let in an eighth of what was left: many workers that write at once then pass over a quota by little more than
-what is in the air. Nobody is refused on old knowledge: whoever deletes may write again at once.
-Must not know: objects, requests.
+The database has the exact current usage. Each worker caches it and refreshes it after a few seconds, or sooner if the
+worker has admitted an eighth of the remaining quota. Concurrent workers therefore exceed a quota by little more than
+their in-flight writes. A write is never rejected because of cached usage, so a client can write again immediately after
+a delete.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from dataplane.ports import Body, BodyDigests, Digest
 from dataplane.tenant_limits import UNLIMITED, Held, Quota
 
 LOOK_SECONDS: Final = 5.0
-"""How old what is known of others' writes may be."""
+"""The maximum age of the cached usage, which includes other workers' writes."""
 CAUTION: Final = 8
-"""One part in so many of what was left may be taken before the next look."""
+"""A worker may use 1/`CAUTION` of the remaining quota before it must refresh the usage."""
 ACCOUNTS: Final = 10_000
-"""Kept in a worker; further ones push out those that nobody writes to."""
+"""The number of accounts that a worker caches before it evicts the idle ones."""
 
 BucketsOf = Callable[[int], Awaitable[Sequence[int]]]
 
@@ -34,7 +34,7 @@ class Usage(Protocol):
 
 
 class _Account:
-    """What one bucket or tenant holds, as far as this worker knows."""
+    """This worker's view of the usage of one bucket or tenant."""
 
     def __init__(self, owner: str, look: Callable[[], Awaitable[Held]], clock: Clock) -> None:
         self.owner = owner
@@ -44,16 +44,19 @@ class _Account:
         self._looked_at = float("-inf")
         self._held = Held(0, 0)
         self._done_objects = self._done_bytes = 0
-        """Written since the look began."""
+        """The writes completed since the last usage query began."""
         self._begun_objects = self._begun_bytes = 0
-        """In the air."""
+        """The writes in flight."""
 
     @property
     def idle(self) -> bool:
         return not (self._begun_objects or self._begun_bytes or self._lock.locked())
 
     async def admit(self, quota: Quota, objects: int, size: int) -> None:
-        """Takes the room. Raises `StorageQuotaExceeded`, always by what was looked up after the call."""
+        """Reserve quota for a write.
+
+        Raises `StorageQuotaExceeded`, but only based on usage that was queried after this call began.
+        """
         if self._clock.monotonic() - self._looked_at >= LOOK_SECONDS or not self._surely_fits(quota, objects, size):
             await self._renew()
         used = self._held.bytes + self._done_bytes + self._begun_bytes
@@ -80,7 +83,7 @@ class _Account:
         return quota.objects is None or taken * CAUTION <= quota.objects - self._held.objects
 
     async def _renew(self) -> None:
-        """One look at a time serves all who asked before it began."""
+        """Refresh the usage. One query runs at a time and serves all callers that arrived before it began."""
         asked_at = self._clock.monotonic()
         async with self._lock:
             if self._looked_at > asked_at:
@@ -94,7 +97,10 @@ class _Account:
 
 
 class Room:
-    """`async with` it around the write: taken before, and given back where nothing was written."""
+    """A quota reservation, used as an async context manager around a write.
+
+    The quota is reserved on entry and released if the write fails.
+    """
 
     __slots__ = ("_objects", "_size", "_wanted")
 
@@ -104,7 +110,7 @@ class Room:
         self._size = size
 
     async def __aenter__(self) -> Room:
-        """Raises `StorageQuotaExceeded`."""
+        """Reserve the quota, or raise `StorageQuotaExceeded`."""
         await self._take(self._objects, self._size)
         return self
 
@@ -115,22 +121,22 @@ class Room:
             account.settle(self._objects, self._size, written=error is None)
 
     def give_back(self) -> None:
-        """For who only wanted to know that there is some."""
+        """Release the reservation, for callers that only needed to check that quota is available."""
         for account, _ in self._wanted:
             account.settle(self._objects, self._size, written=False)
         self._objects = self._size = 0
 
     def bounded(self, body: Body) -> Body:
-        """One whose length nobody announced takes its room as it comes."""
+        """Wrap a body of unknown length so that it reserves quota as its data arrives."""
         return body if body.length is not None or not self._wanted else _GrowingBody(body, self)
 
     async def grow(self, size: int) -> None:
-        """Raises `StorageQuotaExceeded`."""
+        """Reserve `size` more bytes, or raise `StorageQuotaExceeded`."""
         await self._take(0, size)
         self._size += size
 
     async def _take(self, objects: int, size: int) -> None:
-        """Of all accounts or of none."""
+        """Reserve quota in all accounts, or in none if any of them fails."""
         taken: list[_Account] = []
         try:
             for account, quota in self._wanted:
@@ -143,7 +149,7 @@ class Room:
 
 
 FREE: Final = Room((), 0, 0)
-"""Where there is no quota."""
+"""The no-op reservation used when no quota applies."""
 
 
 class _GrowingBody:
@@ -167,7 +173,7 @@ class _GrowingBody:
 
 
 class QuotaKeeper:
-    """One per worker. `buckets_of` names the buckets that a tenant has in this region."""
+    """Enforces quotas in one worker. `buckets_of` returns the IDs of a tenant's buckets in this region."""
 
     def __init__(self, usage: Usage, buckets_of: BucketsOf, clock: Clock = SYSTEM_CLOCK) -> None:
         self._usage = usage
@@ -176,7 +182,7 @@ class QuotaKeeper:
         self._accounts: dict[tuple[str, int], _Account] = {}
 
     def room(self, bucket: BucketRecord, *, objects: int, size: int) -> Room:
-        """For `objects` new versions with `size` bytes together."""
+        """Return a reservation for `objects` new versions with a total of `size` bytes."""
         quotas = bucket.quotas
         if quotas is None:
             return FREE

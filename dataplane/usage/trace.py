@@ -1,4 +1,4 @@
-"""Which requests somebody wants to see live, and those that wait to be shown. Pure."""
+"""Filters and buffers requests for live tracing."""
 
 from __future__ import annotations
 
@@ -7,23 +7,26 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 WAITING_LIMIT: Final = 200
-"""Requests of a process between two writes, which are half a second apart; of further ones only the number is kept."""
+"""The maximum number of requests that a process buffers for a watcher.
+
+Buffers are flushed every half second. Requests over the limit are only counted.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """What is empty, or 0, lets every request pass."""
+    """The filter of a live trace. An empty or zero field matches every request."""
 
     method: str = ""
-    """As GET, or an operation as GetObject."""
+    """An HTTP method such as GET, or an operation such as GetObject."""
     bucket: str = ""
     status: str = ""
-    """As 404, or 4 for all that begin with it."""
+    """A status code such as 404, or a prefix such as 4."""
     slower_ms: int = 0
     errors: bool = False
 
     def matches(self, line: Mapping[str, Any]) -> bool:
-        """`line` as the access log has it."""
+        """Return whether an access log entry passes the filter."""
         status = line["status"]
         return (
             (not self.method or self.method.lower() in (line["method"].lower(), line["operation"].lower()))
@@ -36,14 +39,14 @@ class Wanted:
 
 @dataclass(slots=True)
 class Waiting:
-    """For one who watches."""
+    """The requests buffered for one watcher."""
 
     lines: list[Mapping[str, Any]] = field(default_factory=list)
     left_out: int = 0
 
 
 class Trace:
-    """One per worker."""
+    """The active trace filters and their buffers in one worker."""
 
     def __init__(self) -> None:
         self.watched: Mapping[int, Wanted] = {}
