@@ -1,1 +1,1 @@
-"""Watches: changes of a bucket as they happen, from a place that the client names."""
+"""Streams the changes of a bucket as they happen, starting at a position that the client supplies."""

@@ -1,4 +1,4 @@
-"""What ends a watch. Pure."""
+"""The errors that reject or end a watch."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ class WatchTokenInvalid(BadInput):
 
 
 class WatchCursorExpired(Conflict):
-    """`oldest` is the first place from which nothing is missing."""
+    """Changes after the client's token are missing. `oldest` is the earliest token that has no gap after it."""
 
     def __init__(self, oldest: str, reason: str) -> None:
         super().__init__(f"Changes after this token are missing: {reason}. List the bucket and watch from {oldest}")

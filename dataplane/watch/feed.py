@@ -1,8 +1,8 @@
-"""`Feed`: one reader of the journal for all watches of a process, while there are any.
+"""Reads the journal on behalf of all watches of a process.
 
-It looks for changes some times a second, reads those of the watched buckets once and gives each to the watches of its
-bucket and prefix. A watch that takes them too slowly is not waited for: it reads the journal itself until it has caught
-up. Must not know: tokens, permissions, how changes reach a client.
+While any watch is open, the feed polls several times per second, reads the changes of the watched buckets once, and
+dispatches them by bucket and prefix. It does not wait for a slow watch. That watch reads the journal itself until it
+has caught up.
 """
 
 from __future__ import annotations
@@ -20,25 +20,25 @@ from dataplane.metadata.journal.change_order import ChangePlace, ChangesDropped,
 logger = logging.getLogger(__name__)
 
 LOOK_SECONDS: Final = 0.02
-"""Between looks while something changes."""
+"""The polling interval while changes are arriving."""
 IDLE_SECONDS: Final = 0.2
 RESTING_SECONDS: Final = 0.5
-"""Once nothing has changed for `REST_AFTER_SECONDS`: looks are most of what a thousand idle watches cost."""
+"""The polling interval after `REST_AFTER_SECONDS` without changes. Polling is the main cost of idle watches."""
 REST_AFTER_SECONDS: Final = 10.0
 TOGETHER_SECONDS: Final = 0.5
-"""Quiet watches wake up together, so many seconds apart: a process with a thousand of them sleeps in between."""
+"""The granularity of idle watches' timers. They fire together, so a process with many watches can sleep in between."""
 RETRY_SECONDS: Final = 1.0
-"""After the database did not answer."""
+"""The delay before polling again after a database failure."""
 WAITING_LIMIT: Final = 1_000
-"""Changes that wait for one watch; if there are more it reads them from the journal when it comes to it."""
+"""The maximum number of changes queued for one watch. Beyond it, the watch reads from the journal itself."""
 ALL_WAITING_LIMIT: Final = 100_000
-"""Of all watches: some ten megabytes."""
+"""The maximum number of changes queued for all watches together, which take tens of megabytes."""
 READING_LIMIT: Final = 4
-"""Watches of a process that read the journal at a time."""
+"""The maximum number of watches in a process that read the journal concurrently."""
 
 
 class Event(Protocol):
-    """A change of a bucket's key, or of something else that has changes in an order."""
+    """An entry in an ordered change log, such as a change to a key of a bucket."""
 
     @property
     def id(self) -> int: ...
@@ -60,11 +60,11 @@ class Journal(Protocol[E]):
 
 
 class EpochChanged(Exception):
-    """The regional database is another one than the place came from."""
+    """The regional database was replaced after the watch's position was issued."""
 
 
 class Watch(Generic[E]):
-    """What one client has yet to be given. Made by `Feed.join`; `Feed.leave` it."""
+    """One client's position and pending changes. Create it with `Feed.join` and release it with `Feed.leave`."""
 
     def __init__(self, feed: Feed[E], bucket_id: int, prefix: str, after: ChangePlace, epoch: str) -> None:
         self._feed = feed
@@ -72,17 +72,18 @@ class Watch(Generic[E]):
         self.bucket_id = bucket_id
         self.prefix = prefix
         self.place = after
-        """Everything up to it was given out."""
+        """The position up to which all changes have been delivered."""
         self.behind = True
-        """Whether it has to read the journal before the feed's changes make sense to it."""
+        """Whether the watch must catch up from the journal before it can use the feed's changes."""
         self.waiting: deque[E] = deque()
         self.changed = asyncio.Event()
         self._quiet = False
 
     async def follow(self, quiet_seconds: float) -> AsyncGenerator[list[E], None]:
-        """The changes in order, some at a time; an empty list where nothing came for so long.
+        """Yield batches of changes in order, and an empty list after `quiet_seconds` without any.
 
-        Ends when the feed does. Raises `EpochChanged`, `ChangesDropped`, and what reading the journal does.
+        The generator ends when the feed closes. Raises `EpochChanged`, `ChangesDropped` or any error from reading the
+        journal.
         """
         feed = self._feed
         while not feed.closed:
@@ -101,7 +102,10 @@ class Watch(Generic[E]):
                 yield self._take()
 
     async def _is_quiet(self, seconds: float) -> bool:
-        """Waits until something has changed, or for so long. `asyncio.timeout` costs several times as much."""
+        """Wait up to `seconds` for a change and return whether the wait timed out.
+
+        This uses a plain timer because `asyncio.timeout` costs several times as much.
+        """
         loop = asyncio.get_running_loop()
         until = loop.time() + seconds
         if seconds > TOGETHER_SECONDS:
@@ -119,7 +123,7 @@ class Watch(Generic[E]):
         self.changed.set()
 
     def _take(self) -> list[E]:
-        """What the feed has brought. Another node may have given out some of it already."""
+        """Dequeue the pending changes, skipping those that another node has already delivered."""
         events = [event for event in self.waiting if event.id > self.place.number]
         self._feed.drop_waiting(self)
         if events:
@@ -133,7 +137,7 @@ class Watch(Generic[E]):
             self.place = head
 
     async def _catch_up(self, head: ChangePlace) -> AsyncGenerator[list[E], None]:
-        """From the journal; what comes after `head` the feed brings meanwhile."""
+        """Yield the changes up to `head` from the journal, while the feed queues the later ones."""
         self._feed.expect(self)
         pages = self._feed.journal.changes(self.place, head.number, [self.bucket_id])
         while True:
@@ -172,27 +176,27 @@ class _Audience(Generic[E]):
             del self._lengths[len(watch.prefix)]
 
     def of(self, key: str) -> list[Watch[E]]:
-        """However many prefixes there are, one question for each length."""
+        """Return the watches whose prefix matches `key`, using one lookup per distinct prefix length."""
         return [
             watch for length in self._lengths if length <= len(key) for watch in self._watches.get(key[:length], ())
         ]
 
 
 class Feed(Generic[E]):
-    """Belongs to the loop it is used on."""
+    """The journal reader that a process's watches share. It must be used from a single event loop."""
 
     def __init__(self, journal: Journal[E]) -> None:
         self.journal = journal
         self.reading = asyncio.Semaphore(READING_LIMIT)
         self.closed = False
         self.head: ChangePlace | None = None
-        """Every change up to it has been given to its watches. None: nothing is known yet."""
+        """The position up to which all changes have been dispatched, or None if it is not known yet."""
         self.epoch = ""
-        """Of the regional database; "" while nothing is known."""
+        """The epoch of the regional database, or "" if it is not known yet."""
         self._watches: set[Watch[E]] = set()
         self._audiences: defaultdict[int, _Audience[E]] = defaultdict(_Audience)
         self._expecting: set[Watch[E]] = set()
-        """Since the read in progress began."""
+        """The watches that called `expect` after the current read began."""
         self._waiting = 0
         self._running: asyncio.Task[None] | None = None
 
@@ -200,11 +204,11 @@ class Feed(Generic[E]):
         return len(self._watches)
 
     def place_now(self, epoch: str) -> ChangePlace | None:
-        """All that is committed from now on follows it. None where the feed does not know."""
+        """Return a position that precedes all future commits, or None if the feed has none for this epoch."""
         return self.head if self.epoch == epoch else None
 
     def join(self, bucket_id: int, prefix: str, after: ChangePlace, epoch: str) -> Watch[E]:
-        """All changes after a place of this epoch."""
+        """Register and return a watch for the changes that follow position `after` in `epoch`."""
         if self.epoch not in ("", epoch):  # the database has become another one since the last look
             self.epoch, self.head = "", None
         watch = Watch(self, bucket_id, prefix, after, epoch)
@@ -226,13 +230,13 @@ class Feed(Generic[E]):
             self._stop()
 
     def close(self) -> None:
-        """Ends every watch."""
+        """End all watches and stop polling."""
         self.closed = True
         self._wake_all()
         self._stop()
 
     def expect(self, watch: Watch[E]) -> None:
-        """From here on the watch is given what comes after `head`."""
+        """Start queueing the changes after `head` for the watch."""
         watch.behind = False
         self._expecting.add(watch)
 
@@ -297,7 +301,7 @@ class Feed(Generic[E]):
             self.head = until
 
     def _send_back_latecomers(self, asked: Collection[int]) -> None:
-        """Who expects changes of a bucket that the read in progress did not ask for reads them itself."""
+        """Make watches catch up from the journal if the current read does not include their bucket."""
         for watch in self._expecting:
             if watch.bucket_id not in asked:
                 self._fall_behind(watch)

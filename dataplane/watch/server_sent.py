@@ -1,7 +1,8 @@
-"""A watch as Server-Sent Events: `change`, `bookmark`, `object` (the state at the beginning) and `error`.
+"""Formats a watch as Server-Sent Events.
 
-The id of each is a token, which browsers send back by themselves as `Last-Event-ID`. Source of the form:
-https://html.spec.whatwg.org/multipage/server-sent-events.html. Must not know: requests, who asks.
+The event types are `change`, `bookmark`, `object` (the initial state) and `error`. Event IDs are watch tokens, which
+browsers send back automatically as `Last-Event-ID`. The format is specified at
+https://html.spec.whatwg.org/multipage/server-sent-events.html.
 """
 
 from __future__ import annotations
@@ -24,10 +25,12 @@ CONTENT_TYPE: Final = "text/event-stream"
 async def server_sent_events(
     watch: OpenWatch, wanted: Wanted, objects: ObjectLister | None = None
 ) -> AsyncGenerator[bytes, None]:
-    """With `objects` first what there is now; what changes meanwhile follows, and may be told twice.
+    """Yield the event stream of a watch.
 
-    Then a token at once: without one, a client that is disconnected before anything happens would miss what comes next.
-    Ends after an `error`, and when the node stops: the client goes on with its last token.
+    If `objects` is given, the stream starts with the existing objects. Changes during that listing follow it and may be
+    reported twice. A token is then sent immediately, because a client that disconnects before the first change could
+    not otherwise resume without a gap. The stream ends after an `error` or when the node stops, and the client resumes
+    with its last token.
     """
     yield b": watching\n\n"
     try:

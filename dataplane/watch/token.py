@@ -1,7 +1,7 @@
-"""Watch tokens: a place in the journal, opaque to clients, signed for one bucket of one tenant. Pure.
+"""Encodes journal positions as opaque watch tokens, each signed for one bucket of one tenant.
 
-A token survives restarts and works on every node of the region. Its epoch tells places of a restored database from
-those of the one before. Must not know: how places are read.
+A token survives restarts and is valid on every node of the region. Its epoch distinguishes positions in a restored
+database from those issued before the restore.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from dataplane.watch.errors import WatchTokenInvalid
 
 _VERSION: Final = 1
 _BODY: Final = struct.Struct(">B8sQQQ")
-"""Version, epoch, number, transaction, seconds since 1970."""
+"""The token's fields: version, epoch, change number, transaction ID and Unix time in seconds."""
 _SIGNATURE_BYTES: Final = 16
 _CHARACTERS: Final = -(-(_BODY.size + _SIGNATURE_BYTES) * 4 // 3)
 _BEGINNING: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -28,14 +28,17 @@ _GREATEST: Final = 2**63 - 1
 
 
 class TokenSigner:
-    """`secret` is the same on all nodes of the region."""
+    """Signs and verifies watch tokens. `secret` must be the same on all nodes of the region."""
 
     def __init__(self, secret: str) -> None:
         self._key = hmac.digest(secret.encode(), b"anvil watch token", "sha256")
         self._last: tuple[tuple[object, ...], str] = ((), "")
 
     def write(self, epoch: str, place: ChangePlace, *, tenant_id: int, bucket_id: int) -> str:
-        """Quiet watches of a bucket ask for the same one after another."""
+        """Return the token for a position.
+
+        The last result is cached, because the idle watches of a bucket all request the same token in turn.
+        """
         asked = (epoch, place, tenant_id, bucket_id)
         if self._last[0] != asked:
             self._last = asked, self._write(epoch, place, tenant_id, bucket_id)
@@ -47,7 +50,10 @@ class TokenSigner:
         return base64.urlsafe_b64encode(body + self._signature(body, tenant_id, bucket_id)).decode().rstrip("=")
 
     def read(self, token: str, epoch: str, *, tenant_id: int, bucket_id: int) -> ChangePlace | None:
-        """None: it is of another epoch. Raises `WatchTokenInvalid` for what `write` did not make for the bucket."""
+        """Return the position in a token, or None if it belongs to another epoch.
+
+        Raises `WatchTokenInvalid` if `write` did not create the token for this bucket.
+        """
         if len(token) != _CHARACTERS:
             raise WatchTokenInvalid(token)
         try:

@@ -1,4 +1,4 @@
-"""Select the changes of a bucket that a client asked for, and format them as event records."""
+"""Selects the changes of a bucket that a client requested, and formats them as event records."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class Wanted:
 
     bucket: BucketRecord
     events: Sequence[str] = EVERY_EVENT
-    """S3's names, also with `:*`."""
+    """The S3 event names, which may end in the wildcard `:*`."""
     prefix: str = ""
     suffix: str = ""
 
@@ -66,7 +66,7 @@ class Wanted:
         return name if event.key.endswith(self.suffix) and self.includes(name) else ""
 
     def record(self, event: JournalEvent) -> dict[str, Any]:
-        """Return the event as a notification has it, with a URL-encoded key, but with `s3:` before its name."""
+        """Return the event in notification format, with a URL-encoded key, but with `s3:` before its name."""
         return event_record(event, self.bucket, "") | {"eventName": EVENT_OF[event.kind]}
 
     def minio_record(self, event: JournalEvent) -> dict[str, Any]:
@@ -80,7 +80,7 @@ class Wanted:
         return bucket_event_record(name, self.bucket, datetime.now(UTC))
 
     async def existing(self, objects: ObjectLister) -> AsyncIterator[list[ListedObject]]:
-        """The objects that there are, some at a time, never none."""
+        """Yield the existing objects that match the prefix and suffix, in non-empty batches."""
         after: str | None = ""
         while after is not None:
             page = await objects.list_objects(self.bucket, prefix=self.prefix, after=after)

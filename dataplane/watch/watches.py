@@ -1,7 +1,4 @@
-"""`Watches`: what the S3 port, REST and gRPC open a watch with. Tokens, bounds, and whether the caller still may.
-
-Must not know: protocols, how permissions are decided.
-"""
+"""Opens watches for the S3, REST and gRPC APIs, and handles their tokens, limits and permission rechecks."""
 
 from __future__ import annotations
 
@@ -25,28 +22,31 @@ from dataplane.watch.token import TokenSigner
 from dataplane.watch.wanted import Wanted, require_events
 
 QUIET_SECONDS: Final = 20.0
-"""After which a watch without changes says how far it has come."""
+"""The time without changes after which a watch reports its position."""
 PERMISSION_SECONDS: Final = 30.0
-"""Between two checks of a watch's permission. A quiet watch notices `QUIET_SECONDS` later, still within a minute."""
+"""The interval between permission checks.
+
+An idle watch may take `QUIET_SECONDS` longer to notice a revocation, which is still within a minute.
+"""
 TENANT_SHARE: Final = 2
-"""One tenant may have one part in so many of a process's watches."""
+"""One tenant may use 1/`TENANT_SHARE` of a process's watch limit."""
 MAX_TENANT_WATCHES: Final = 16
-"""Watches on all buckets that one tenant may have in a process. Each lists the buckets once a second."""
+"""The maximum number of all-bucket watches per tenant and process. Each lists the buckets once a second."""
 _NO_BUCKET: Final = 0
 
 StillAllowed = Callable[[], Awaitable[bool]]
 Shown = Callable[[Collection[str]], Awaitable[Collection[str]]]
-"""Of some keys those that the caller may see."""
+"""A function that returns those of the given keys that the caller may see."""
 
 
 class KeptJournal(Journal[JournalEvent], Protocol):
     async def kept_since(self) -> datetime:
-        """What was made later is all there, and will be for a while."""
+        """Return the time after which all changes are retained and are not about to be dropped."""
         ...
 
 
 class OpenWatch:
-    """`async for changes in watch.news()`; `token` names the place behind what was given out last."""
+    """An open watch. `news()` yields its changes, and `token` is the position after the last one delivered."""
 
     def __init__(
         self,
@@ -68,7 +68,7 @@ class OpenWatch:
         return self._watches.write_token(self._wanted.bucket, self._watch.epoch, self._watch.place)
 
     def token_after(self, event: JournalEvent) -> str:
-        """`event` is among those given out last."""
+        """Return the token that resumes after `event`, which must be in the most recent batch."""
         place = self._watch.place._replace(number=event.id)
         return self._watches.write_token(self._wanted.bucket, self._watch.epoch, place)
 
@@ -86,10 +86,11 @@ class OpenWatch:
             self._checked_at = now
 
     async def news(self, quiet_seconds: float = QUIET_SECONDS) -> AsyncGenerator[list[JournalEvent], None]:
-        """Changes in order; an empty list where none was wanted for so long: `token` is newer.
+        """Yield batches of matching changes in order.
 
-        Ends when the node stops. Raises `WatchCursorExpired`, `MetadataUnavailable`, and `AccessDenied` once the caller
-        may no longer list the prefix.
+        After `quiet_seconds` without a match, an empty list signals that `token` has advanced. The generator ends when
+        the node stops. Raises `WatchCursorExpired`, `MetadataUnavailable`, or `AccessDenied` once the caller may no
+        longer list the prefix.
         """
         clock, wanted = self._watches.clock, self._wanted
         told_at = clock.monotonic()
@@ -110,7 +111,10 @@ class OpenWatch:
 
 
 class Watches:
-    """One per process. `secret` is the same on all nodes of the region; `limit` is how many may be open at a time."""
+    """Manages the watches of one process.
+
+    `secret` must be the same on all nodes of the region. `limit` is the maximum number of open watches.
+    """
 
     def __init__(self, journal: KeptJournal, secret: str, *, limit: int, clock: Clock = SYSTEM_CLOCK) -> None:
         self.journal = journal
@@ -123,17 +127,19 @@ class Watches:
 
     @property
     def count(self) -> int:
-        """How many are open."""
+        """The number of open watches."""
         return self._by_tenant.total()
 
     @asynccontextmanager
     async def open(
         self, wanted: Wanted, *, token: str = "", still_allowed: StillAllowed, shown: Shown | None = None
     ) -> AsyncIterator[OpenWatch]:
-        """Changes after the token, or from now on. The caller may list the prefix; whether it still may is asked again
-        every `PERMISSION_SECONDS`. `shown`: it may list some keys only, and is asked about those of every change.
+        """Open a watch on the changes after `token`, or from now on if there is no token.
 
-        Raises `InvalidArgument`, `TooManyWatches`, `WatchTokenInvalid`, `WatchCursorExpired`, `WatchEnded` and
+        The caller must already be authorized to list the prefix. `still_allowed` rechecks this every
+        `PERMISSION_SECONDS`. If the caller may list only some keys, `shown` filters the keys of all changes.
+
+        Raises `InvalidArgument`, `TooManyWatches`, `WatchTokenInvalid`, `WatchCursorExpired`, `WatchEnded` or
         `MetadataUnavailable`.
         """
         require_events(wanted.events)
@@ -179,14 +185,14 @@ class Watches:
         return self._feed.place_now(epoch) or ChangePlace(0, look.horizon_xid, look.now), epoch
 
     def close(self) -> None:
-        """Ends all; clients go on at another node, with their last token."""
+        """End all watches. Clients resume on another node with their last token."""
         self._feed.close()
 
     def write_token(self, bucket: BucketRecord, epoch: str, place: ChangePlace) -> str:
         return self._signer.write(epoch, place, tenant_id=bucket.tenant_id, bucket_id=bucket.id)
 
     async def expired(self, bucket: BucketRecord, cause: ChangesDropped | EpochChanged) -> WatchCursorExpired:
-        """With a token for all that the journal has."""
+        """Build the error for an expired token, including a token for the oldest retained position."""
         _, epoch = await self.journal.look()
         oldest = self.write_token(bucket, epoch, ChangePlace(0, 0, await self.journal.kept_since()))
         if isinstance(cause, EpochChanged):
