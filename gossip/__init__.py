@@ -1,1 +1,1 @@
-"""Membership: who belongs to the cluster and who of them lives. Knows nothing of storage."""
+"""Tracks which nodes belong to the cluster and which of them are alive, independently of storage."""

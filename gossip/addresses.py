@@ -1,7 +1,7 @@
-"""Where the cluster port of a node is reached: multiaddrs like `/dns4/anvil1/udp/7443/quic-v1`. Pure.
+"""Parses the addresses of cluster ports, which are multiaddrs such as `/dns4/anvil1/udp/7443/quic-v1`.
 
-Gossip goes over QUIC to that port, shards over TCP to the same number. See https://github.com/multiformats/multiaddr;
-a `/p2p/...` at the end is accepted and means nothing here, for nodes prove who they are.
+Gossip uses QUIC on that port, and shard traffic uses TCP on the same port number. A trailing `/p2p/...` is accepted and
+ignored, because nodes authenticate themselves. See https://github.com/multiformats/multiaddr.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _MULTIADDR = re.compile(r"/(ip4|ip6|dns|dns4|dns6)/([^/\s]+)/udp/(\d{1,5})/quic-
 
 @dataclass(frozen=True, slots=True)
 class ClusterAddress:
-    """`kind` is ip4, ip6, dns, dns4 or dns6. `str()` is the multiaddr."""
+    """The address of a cluster port. `kind` is ip4, ip6, dns, dns4 or dns6, and `str()` returns the multiaddr."""
 
     kind: str
     host: str
@@ -27,17 +27,17 @@ class ClusterAddress:
 
     @property
     def is_name(self) -> bool:
-        """To be resolved at every try."""
+        """Whether the host is a DNS name, which must be resolved on every connection attempt."""
         return self.kind.startswith("dns")
 
     @property
     def is_wildcard(self) -> bool:
-        """It can be listened on, and not be told to anybody."""
+        """Whether the host is a wildcard address, which can be bound but not advertised."""
         return not self.is_name and ipaddress.ip_address(self.host).is_unspecified
 
 
 def parse_cluster_address(text: str) -> ClusterAddress:
-    """Raises ValueError with a reason that goes on "'text' ..."."""
+    """Parse a multiaddr. Raises `ValueError` with a message that is worded to follow the quoted input."""
     match = _MULTIADDR.fullmatch(text.strip())
     if match is None or int(match[3]) > 65535:
         raise ValueError("is not a multiaddr like /ip4/0.0.0.0/udp/7443/quic-v1 or /dns4/anvil1/udp/7443/quic-v1")
@@ -53,7 +53,7 @@ def parse_cluster_address(text: str) -> ClusterAddress:
 
 
 def known_addresses(texts: Iterable[str]) -> Iterator[ClusterAddress]:
-    """Of what another node tells of itself, without those of a kind that only a later version knows."""
+    """Parse another node's advertised addresses, skipping kinds that only a newer version supports."""
     for text in texts:
         try:
             yield parse_cluster_address(text)
@@ -62,5 +62,5 @@ def known_addresses(texts: Iterable[str]) -> Iterator[ClusterAddress]:
 
 
 def address_of(host: str, port: int) -> ClusterAddress:
-    """Of an IP address, as a socket has it."""
+    """Return the cluster address for a socket's IP address and port."""
     return ClusterAddress(f"ip{ipaddress.ip_address(host).version}", host, port)

@@ -1,7 +1,7 @@
-"""A node's agent: runs the membership core on a real clock and real connections.
+"""Runs a node's membership protocol with a real clock and network connections.
 
-`run()` joins, keeps the node's place among the members, and says goodbye. What it learns goes to `on_view`. Must not
-know: stores, databases, where its secret and its options come from.
+`Agent.run()` joins the cluster, maintains the node's membership, and announces its departure. Membership changes are
+reported to `on_view`.
 """
 
 from __future__ import annotations
@@ -35,12 +35,15 @@ logger = logging.getLogger(__name__)
 
 EXCHANGE_SECONDS = 10.0
 MAX_EXCHANGES = 4
-"""That this node has begun. The core asks for one now and then; what is left out it asks for again."""
+"""The maximum number of concurrent outgoing state exchanges.
+
+Excess exchanges are skipped, since the protocol core requests new ones periodically.
+"""
 GOODBYE_SECONDS = 1.0
 VIEW_SECONDS = 0.02
-"""In which changes are gathered into one view."""
+"""The window in which membership changes are batched into one view."""
 FIRST_VIEW_SECONDS = 5.0
-"""At most: an agent that has just been started again must not say that the node is alone."""
+"""The maximum delay of the first view. The delay keeps a restarted agent from reporting that the node is alone."""
 MAX_OWN_ADDRESSES = 64
 
 
@@ -52,23 +55,23 @@ _CHANGES = {
 
 
 class _Left(Exception):
-    """Ends what still runs."""
+    """Raised after leaving the cluster to cancel the remaining tasks."""
 
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """On which a node takes part."""
+    """The credentials and discovery settings with which a node joins the cluster."""
 
     key: NodeKey
     secrets: Sequence[ClusterSecret]
-    """The current one, then those that are still accepted."""
+    """The current secret, followed by the others that are still accepted."""
     sources: Sequence[Source] = ()
     must_join: bool = False
-    """It was given addresses: until it has reached somebody once, it must not serve."""
+    """Whether the node was given addresses to join, and so must not serve until it has reached another node."""
 
 
 class Agent:
-    """One per node, for one `run()`."""
+    """The gossip agent of a node. Each instance can be run once."""
 
     def __init__(
         self,
@@ -78,8 +81,11 @@ class Agent:
         on_view: Callable[[View], None],
         on_broadcast: Callable[[bytes], None],
     ) -> None:
-        """From within the event loop. `udp` is bound; `on_view` hears of every change, `on_broadcast` what others
-        broadcast."""
+        """Create the agent from within the running event loop.
+
+        `udp` must be bound. `on_view` is called on every membership change, and `on_broadcast` with other nodes'
+        broadcasts.
+        """
         self._loop = asyncio.get_running_loop()
         self._udp = udp
         self._me = terms.key.id
@@ -103,7 +109,7 @@ class Agent:
         self._changes: Counter[str] = Counter()
 
     def counts(self) -> Counter[tuple[str, str]]:
-        """Since the start: `bytes` sent and received, what was `refused`, and `changes` of members by their kind."""
+        """Return cumulative counts of `bytes` transferred, `refused` input and member `changes`, each by kind."""
         traffic = self._port.traffic
         return Counter(
             {
@@ -116,7 +122,7 @@ class Agent:
         )
 
     async def run(self, stop: asyncio.Event) -> None:
-        """Until `stop` is set and the others have been told, which takes a second at most. Closes the socket."""
+        """Run until `stop` is set, then announce the departure for at most a second and close the socket."""
         await self._port.open(self._udp)
         settling = self._loop.call_later(FIRST_VIEW_SECONDS, self._settle)
         try:
@@ -140,18 +146,18 @@ class Agent:
             self._port.close()
 
     def set_metadata(self, metadata: Metadata) -> None:
-        """Tells everybody: round what changes all the time."""
+        """Publish new metadata to all members. Callers should round values that change constantly."""
         self._swim.set_metadata(metadata, self._loop.time())
         self._serve()
         self._show_soon()
 
     def broadcast(self, payload: bytes) -> None:
-        """To all others, most likely, within a second; at most `MAX_PAYLOAD_BYTES`."""
+        """Send up to `MAX_PAYLOAD_BYTES` to all other members. Delivery is best effort, usually within a second."""
         self._swim.broadcast(payload, self._loop.time())
         self._serve()
 
     def look_now(self) -> None:
-        """One of the sources has something new."""
+        """Wake the join loop because a discovery source has new addresses."""
         self._joining.look_now()
 
     async def _leave(self) -> None:
@@ -164,7 +170,7 @@ class Agent:
     # --- Driving the core ---------------------------------------------------------------------------------------------
 
     def _serve(self) -> None:
-        """Fetches all that the core wants after a call."""
+        """Process the core's pending datagrams, events and exchanges, and reschedule its timer."""
         for node, data in self._swim.datagrams_to_send():
             self._dialler.send(node, data)
         while (event := self._swim.next_event()) is not None:
@@ -210,7 +216,7 @@ class Agent:
             self._serve()
 
     def _answer(self, state: bytes, sender: NodeId) -> bytes | None:
-        """Of an exchange that another node began."""
+        """Merge the state that another node sent and return ours, or None if its state is malformed."""
         return self._swim.state(self._loop.time()) if self._learn(state, sender) else None
 
     def _learn(self, state: bytes, sender: NodeId) -> bool:
@@ -259,7 +265,7 @@ class Agent:
             self._exchanges -= 1
 
     async def _exchange_over(self, link: Connection) -> None:
-        """Raises `Unreachable`."""
+        """Exchange membership state over a connection. Raises `Unreachable` on failure."""
         assert link.peer is not None
         try:
             async with asyncio.timeout(EXCHANGE_SECONDS):
@@ -272,7 +278,7 @@ class Agent:
             raise Unreachable("it sent a message that this version does not understand")
 
     async def _contact(self, address: ClusterAddress) -> str:
-        """Joins who is there; why it did not, or ""."""
+        """Join through the node at `address`. Return "" on success, or the reason for the failure."""
         try:
             found = await resolve(address, self._udp.family)
         except OSError as error:
@@ -298,7 +304,7 @@ class Agent:
     # --- What the node is told ----------------------------------------------------------------------------------------
 
     def _settle(self) -> None:
-        """The first try to join is over, or somebody is there: from now on what this node sees means something."""
+        """Start publishing views, once the first join attempt has ended or another member has been seen."""
         self._shows = True
         self._show_soon()
 
@@ -323,7 +329,7 @@ class Agent:
 
 
 async def _guarded(work: Coroutine[Any, Any, None], name: str) -> None:
-    """What another node says, or tells of itself, must not end this one's part in the cluster."""
+    """Run `work` and log any exception, so that bad data from another node cannot stop the agent."""
     try:
         await work
     except Exception:

@@ -1,7 +1,6 @@
-"""What nodes derive from the secret of their cluster. Pure.
+"""Derives the gossip credentials from the cluster secret.
 
-From what goes over the network in the clear (`name`) a guess of the secret can be checked, as with every shared
-secret: it has to be a random one.
+The derived `name` is sent in cleartext and can be used to test guesses of the secret, so the secret must be random.
 """
 
 from __future__ import annotations
@@ -14,12 +13,12 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 @dataclass(frozen=True, slots=True)
 class ClusterSecret:
-    """Two of them are the same where their `name` is."""
+    """The values derived from a cluster secret. Instances with the same `name` represent the same secret."""
 
     name: str
-    """Public: which secret is meant, and so which cluster."""
+    """The public identifier of the secret, and therefore of the cluster."""
     key: bytes
-    """What the two ends of a connection have in common: as long as the hash of its cipher suite, 48 bytes."""
+    """The pre-shared key for connections. It has 48 bytes, the length of the cipher suite's hash."""
 
 
 def derive(secret: str) -> ClusterSecret:

@@ -1,7 +1,7 @@
-"""Connections with members, made when there is something to say to them. Must not know: what that is.
+"""Opens connections to members on demand.
 
-One that answers no more is tried anew beside the old connection: it may have been started again. Who cannot be reached
-is not tried at every word.
+If a member stops responding, a new connection is attempted alongside the old one, because the member may have
+restarted. Unreachable members are retried with backoff.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ from gossip.transport.quic import QuicPort, Unreachable, shown
 logger = logging.getLogger(__name__)
 
 MAX_DIALS = 32
-"""At a time. What is not sent now will be said again."""
+"""The maximum number of concurrent connection attempts. The protocol retransmits what cannot be sent now."""
 MAX_WAITING = 8
-"""Datagrams for one member until it is reached; the newest count."""
+"""The maximum number of datagrams queued for a member while connecting. The oldest are dropped first."""
 FIRST_WAIT_SECONDS = 0.5
 LONGEST_WAIT_SECONDS = 8.0
 
@@ -48,7 +48,7 @@ class Dialler:
         addresses_of: Callable[[NodeId], Sequence[str]],
         spawn: Callable[[Coroutine[Any, Any, None], str], None],
     ) -> None:
-        """`addresses_of`: what a member says of itself, as multiaddrs; nothing where it is not known."""
+        """Create a dialler. `addresses_of` returns a member's advertised multiaddrs, or none if it is unknown."""
         self._port = port
         self._family = family
         self._addresses_of = addresses_of
@@ -57,7 +57,7 @@ class Dialler:
         self._running = 0
 
     def send(self, node: NodeId, data: bytes) -> None:
-        """Once and unreliably, as soon as there is a way."""
+        """Send a datagram without a delivery guarantee, connecting first if necessary."""
         link = self._port.link(node)
         if link is not None:
             link.send(data)
@@ -74,7 +74,7 @@ class Dialler:
             del self._attempts[next(iter(self._attempts))]
 
     async def reach(self, node: NodeId) -> Connection:
-        """A connection that answers, or did a moment ago. Raises `Unreachable`."""
+        """Return a recently responsive connection to the node, dialling if necessary. Raises `Unreachable`."""
         link = self._port.link(node)
         if link is not None and not link.is_silent():
             return link

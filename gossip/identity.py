@@ -1,7 +1,4 @@
-"""Who a node is, and how it proves that on a connection. Pure but for the key's own mathematics.
-
-Must not know: where keys are kept, how connections are made.
-"""
+"""Derives node IDs from Ed25519 keys, and creates and verifies the proofs of identity used on connections."""
 
 from __future__ import annotations
 
@@ -18,15 +15,15 @@ _KEY_BYTES = 32
 _SIGNATURE_BYTES = 64
 PROOF_BYTES = _KEY_BYTES + _SIGNATURE_BYTES
 _CONTEXT = b"anvil node 1 "
-"""So that a signature for this purpose serves no other one."""
+"""The domain separation prefix, which prevents these signatures from being reused for another purpose."""
 
 
 class NotProved(Exception):
-    """What came is no proof for this connection. `str()` says why."""
+    """A peer's proof of identity is not valid for this connection. The message gives the reason."""
 
 
 class NodeKey:
-    """A node's own key pair; `id` follows from the public one."""
+    """A node's key pair. `id` is derived from the public key."""
 
     def __init__(self, private: Ed25519PrivateKey) -> None:
         self._private = private
@@ -34,12 +31,15 @@ class NodeKey:
         self.id = _id_of(self._public)
 
     def prove(self, role: bytes, binding: bytes) -> bytes:
-        """`PROOF_BYTES`. `role`: which end of the connection this is. `binding`: what only its two ends know."""
+        """Return a proof of identity of length `PROOF_BYTES`.
+
+        `role` names this end of the connection, and `binding` is a value that only its two ends know.
+        """
         return self._public + self._private.sign(_CONTEXT + role + binding)
 
 
 def proved_id(proof: bytes, role: bytes, binding: bytes) -> NodeId:
-    """Whose proof it is. Raises `NotProved`."""
+    """Verify a proof and return the ID of the node that signed it. Raises `NotProved`."""
     if len(proof) != PROOF_BYTES:
         raise NotProved(f"a proof of {len(proof)} bytes; it has {PROOF_BYTES}")
     public, signature = proof[:_KEY_BYTES], proof[_KEY_BYTES:]
@@ -51,7 +51,7 @@ def proved_id(proof: bytes, role: bytes, binding: bytes) -> NodeId:
 
 
 def id_text(node: NodeId) -> str:
-    """As people, files and databases have it: base32, 26 lower-case characters."""
+    """Format a node ID for display and storage, as 26 lowercase base32 characters."""
     return base64.b32encode(node).decode().rstrip("=").lower()
 
 

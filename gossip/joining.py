@@ -1,7 +1,6 @@
-"""Finds other nodes: tries the addresses that its sources name until somebody answers, and now and then afterwards.
+"""Joins the cluster by contacting discovered addresses until a node responds.
 
-Afterwards, since two groups of nodes may have formed that know nothing of each other. Must not know: how addresses are
-found, and what is said to who answers.
+Occasional attempts continue afterwards, because two groups of nodes may have formed without knowing of each other.
 """
 
 from __future__ import annotations
@@ -17,14 +16,14 @@ from gossip.addresses import ClusterAddress
 logger = logging.getLogger(__name__)
 
 Source = Callable[[], Sequence[ClusterAddress]]
-"""Asked before every try. What it names need not be there, nor belong to the cluster."""
+"""A function that returns candidate addresses before each attempt. They may be unreachable or in another cluster."""
 
 FIRST_WAIT_SECONDS = 0.5
 LONGEST_WAIT_SECONDS = 5.0
 LOOK_AGAIN_SECONDS = 30.0
-"""Among others."""
+"""The interval between attempts once the node has found other members."""
 MAX_TRIED = 16
-"""Addresses at a time, drawn from all."""
+"""The maximum number of randomly chosen addresses contacted in one attempt."""
 WARN_EVERY_SECONDS = 60.0
 
 
@@ -36,7 +35,7 @@ class Joining:
         is_alone: Callable[[], bool],
         on_tried: Callable[[], None],
     ) -> None:
-        """`contact` joins who is there, and says why it did not; "" where it did."""
+        """Create the join loop. `contact` joins through an address and returns "" or the reason for its failure."""
         self._sources = sources
         self._contact = contact
         self._is_alone = is_alone
@@ -45,14 +44,14 @@ class Joining:
         self._known: tuple[ClusterAddress, ...] = ()
         self._warns_at = float("-inf")
         self.reason = "no attempt yet"
-        """Why nobody was reached at the last try."""
+        """The reason why the last attempt reached no node."""
 
     def look_now(self) -> None:
-        """There is a new address, or the others are gone."""
+        """Start the next attempt now, because there is a new address or all other members are gone."""
         self._wake.set()
 
     async def run(self) -> None:
-        """Until cancelled."""
+        """Keep attempting to join, with backoff, until cancelled."""
         wait_seconds = FIRST_WAIT_SECONDS
         while True:
             self._wake.clear()
@@ -66,7 +65,7 @@ class Joining:
                     await self._wake.wait()
 
     def _chosen(self, alone: bool) -> list[ClusterAddress]:
-        """All while alone; else those that are new, or one."""
+        """Choose the addresses to contact: any while the node is alone, otherwise new ones or a single known one."""
         before = self._known
         self._known = tuple(dict.fromkeys(address for source in self._sources for address in source()))
         new = self._known if alone else [address for address in self._known if address not in before]
@@ -82,7 +81,7 @@ class Joining:
             self._warn()
 
     async def _contacted(self, address: ClusterAddress) -> str:
-        """An address that anybody may have told must not end the search."""
+        """Contact an address, reporting any exception as a failure so that a bad address cannot end the loop."""
         try:
             return await self._contact(address)
         except Exception as error:

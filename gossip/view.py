@@ -1,4 +1,4 @@
-"""The cluster as one node sees it, and the lines in which its processes tell each other. Pure."""
+"""One node's view of the cluster, and the JSON lines in which the node's processes share it."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from gossip.identity import id_text
 class SeenMember:
     node_id: str
     state: str
-    """alive, suspect, dead or left."""
+    """The member's status: alive, suspect, dead or left."""
     since: float
-    """Of this state, as far as this node knows, in seconds since 1970."""
+    """The Unix time at which this node saw the member enter its current state."""
     addresses: tuple[str, ...]
-    """Of its cluster port, as multiaddrs, best first."""
+    """The multiaddrs of the member's cluster port, in order of preference."""
     region: str
     cell: str
     version: str
@@ -28,30 +28,30 @@ class SeenMember:
 
     @property
     def is_present(self) -> bool:
-        """Not gone: who is suspected may still live."""
+        """Whether the member is alive or only suspected."""
         return self.state in ("alive", "suspect")
 
 
 @dataclass(frozen=True, slots=True)
 class View:
     members: tuple[SeenMember, ...]
-    """The node itself first, then by their ids."""
+    """The members, with this node first and the rest sorted by ID."""
     waiting: str = ""
-    """Why the node must not serve yet; "" where it may."""
+    """The reason why the node must not serve yet, or "" if it may."""
     apart: tuple[str, ...] = ()
-    """Ids of nodes that live and belong here, as is known otherwise, and that this one does not reach."""
+    """The IDs of cluster nodes that are known by other means to be alive, but that this node cannot reach."""
 
     @property
     def me(self) -> SeenMember:
         return self.members[0]
 
     def dump(self) -> bytes:
-        """One line."""
+        """Serialize the view as one line of JSON."""
         return json.dumps(dataclasses.asdict(self), separators=(",", ":")).encode() + b"\n"
 
 
 def load_view(line: bytes) -> View:
-    """Raises ValueError where it is no view."""
+    """Parse a line written by `View.dump`. Raises `ValueError` if it is invalid."""
     try:
         document = json.loads(line)
         members = [SeenMember(**{**each, "addresses": tuple(each["addresses"])}) for each in document["members"]]
@@ -62,7 +62,10 @@ def load_view(line: bytes) -> View:
 
 
 def seen(member: Member, since: float) -> SeenMember:
-    """`since`: as `SeenMember` has it; the member's own is renewed by all that it says."""
+    """Convert a member to a `SeenMember`.
+
+    `since` is the Unix time of its last status change. `Member.since` cannot be used, because every update resets it.
+    """
     said = member.metadata
     return SeenMember(
         id_text(member.id),

@@ -1,1 +1,1 @@
-"""SWIM with Lifeguard as a state machine. Pure: all it needs comes in, all it wants goes out."""
+"""Implements the SWIM membership protocol with the Lifeguard extensions, as a state machine without I/O."""

@@ -1,6 +1,7 @@
-"""Local health (Lifeguard): how much a node trusts its own verdicts about others. Pure.
+"""Tracks Lifeguard's local health score, which measures how far a node can trust its own failure detection.
 
-Whoever hears little of anybody is more likely to be slow or cut off itself. It then waits longer before it accuses.
+A node that receives few responses is more likely to be slow or partitioned itself, so it waits longer before it
+suspects other members.
 """
 
 from __future__ import annotations
@@ -11,11 +12,11 @@ MAX_SCORE = 4
 class Awareness:
     def __init__(self) -> None:
         self.score = 0
-        """0 is well; `MAX_SCORE` is as ill as it gets."""
+        """The health score, from 0 (healthy) to `MAX_SCORE`."""
 
     @property
     def patience(self) -> int:
-        """What the node's own waiting times are multiplied by."""
+        """The multiplier for this node's timeouts."""
         return 1 + self.score
 
     def better(self) -> None:
@@ -26,5 +27,5 @@ class Awareness:
 
 
 def heard_well(asked: int, answered: int) -> bool:
-    """Whether a failed probe is the member's fault: of the helpers asked, at least half said that they failed too."""
+    """Return whether a failed probe is the target's fault, because at least half of the helpers sent a nack."""
     return asked > 0 and 2 * answered >= asked

@@ -1,7 +1,7 @@
-"""What this node believes of the others, and how news change it. Pure.
+"""Applies gossip updates to this node's view of the other members.
 
-Here are the rules of SWIM: a newer incarnation wins, then the worse status; a suspected member dies when its time is
-over; whoever hears that it is accused itself refutes with a higher incarnation, which nobody else may raise.
+The rules are those of SWIM. The higher incarnation wins, and then the worse status. A suspected member is declared dead
+when its suspicion times out. A member refutes an accusation by raising its incarnation, which no other member may do.
 """
 
 from __future__ import annotations
@@ -20,7 +20,10 @@ from gossip.core.suspicion import MAX_CONFIRMATIONS, Suspicion, suspicion_second
 from gossip.core.timers import Timers
 
 REMEMBERED_BROADCASTS = 4096
-"""Each goes round for a second or so; by then it must still be known as heard."""
+"""The number of broadcast IDs retained for deduplication.
+
+An ID must outlast its broadcast, which circulates for about a second.
+"""
 
 
 class Beliefs:
@@ -39,7 +42,10 @@ class Beliefs:
         self.events: deque[Event] = deque()
 
     def say_of_myself(self, status: Status, metadata: Metadata, now: float, *, above: int | None = None) -> None:
-        """Tells everybody, with an incarnation that is higher than before and than `above`, up to the highest."""
+        """Announce this node's status and metadata.
+
+        An ALIVE announcement raises the incarnation above both its current value and `above`, up to `MAX_INCARNATION`.
+        """
         incarnation = min(max(self.me.incarnation, above or 0) + (status is Status.ALIVE), MAX_INCARNATION)
         self.me = Member(self.me.id, metadata, status, incarnation, now)
         self._news.put(self.me.id, self.packed_self())
@@ -51,7 +57,7 @@ class Beliefs:
         return pack_news(Accusation(me.status, me.id, me.incarnation, me.id))
 
     def hear(self, news: News, now: float) -> bytes:
-        """What the sender must be told back (packed), for it believes something that is over; else nothing."""
+        """Apply an update. Return a packed correction for the sender if one is needed, or empty bytes."""
         match news:
             case Alive():
                 if news.member == self.me.id:
@@ -66,13 +72,16 @@ class Beliefs:
         return b""
 
     def accuse(self, node: NodeId, now: float) -> None:
-        """This node's own probe of it has failed."""
+        """Suspect a member after this node's own probe of it has failed."""
         known = self._members.get(node)
         if known is not None:
             self._hear_accusation(Accusation(Status.SUSPECT, node, known.incarnation, self.me.id), now)
 
     def learn(self, belief: Belief, sender: NodeId, now: float) -> None:
-        """A line of another's state. Who is dead to it is only suspected here: it may have been cut off."""
+        """Merge one entry of another node's state.
+
+        A present member that the sender considers dead is only suspected, because the sender may have been partitioned.
+        """
         known = self._members.get(belief.member)
         if belief.member == self.me.id:
             same = belief.status is Status.ALIVE and belief.metadata == self.me.metadata
@@ -91,12 +100,12 @@ class Beliefs:
                 self._hear_accusation(Accusation(Status.SUSPECT, belief.member, belief.incarnation, sender), now)
 
     def postpone(self, seconds: float) -> None:
-        """Gives every suspect so much more time: this node stood still and could not hear a refutation."""
+        """Extend all suspicions by `seconds`, because this node stalled and could not receive refutations."""
         for suspicion in self._suspicions.values():
             suspicion.since += seconds
 
     def remember_broadcast(self, identity: bytes) -> bool:
-        """Whether it is new."""
+        """Record a broadcast ID and return whether it was new."""
         if identity in self._heard:
             return False
         self._heard[identity] = None
@@ -147,7 +156,7 @@ class Beliefs:
         self.events.append(MemberChanged(member, None if before is None else before.status))
 
     def _look_again(self, now: float) -> None:
-        """One timer for all suspicions, however many there are."""
+        """Schedule the next check for expired suspicions. All suspicions share one timer."""
         if self._suspicions and not self._looks_again:
             self._looks_again = True
             self._timers.at(now + self._config.try_seconds, self._end_suspicions)
@@ -165,7 +174,10 @@ class Beliefs:
         self._look_again(now)
 
     def _defend(self, incarnation: int, now: float, *, same: bool) -> bytes:
-        """What others say of this node is true, or old, or it must be refuted."""
+        """Handle an update about this node, refuting it if necessary.
+
+        Return this node's packed status, or empty bytes if the update was accurate.
+        """
         if same and incarnation <= self.me.incarnation:
             return b""
         if incarnation >= self.me.incarnation and self.me.status is Status.ALIVE:

@@ -1,4 +1,4 @@
-"""What the core needs of a random generator. Pure: `random.Random` fits, and a test hands in a seeded one."""
+"""The random generator interface of the protocol core. `random.Random` implements it, and tests pass a seeded one."""
 
 from __future__ import annotations
 

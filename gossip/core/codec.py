@@ -1,10 +1,11 @@
-"""Datagrams and exchanged states, and their messages. Pure: bytes in, values out, and back.
+"""Encodes and decodes gossip datagrams and exchanged membership states.
 
-    version 1 byte | kind 1 | number 4, target 16 as the kind has them | news ... to the end
+A datagram has this layout, with sizes in bytes and big-endian numbers:
 
-Numbers are big endian. Whatever is not exactly that is refused as a whole with `Malformed`: what a node sends is made
-here too, so a strange datagram has no honest sender. The metadata of members say which versions they speak, so that a
-later one can be used once all know it.
+    version 1 | kind 1 | number 4 | target 16 (ping requests only) | updates to the end
+
+Any deviation rejects the whole input with `Malformed`, because every legitimate sender uses this encoder. Members list
+their protocol versions in their metadata, so that a newer version can be used once all of them support it.
 """
 
 from __future__ import annotations
@@ -33,11 +34,14 @@ from gossip.core.metadata import MAX_METADATA_BYTES, Malformed, pack_metadata, u
 
 PROTOCOL_VERSION = 1
 MAX_DATAGRAM_BYTES = 1100
-"""Fits into a QUIC datagram frame on every path that carries QUIC at all (packets of 1200 bytes)."""
+"""The maximum datagram size. It fits in a QUIC datagram frame at QUIC's minimum packet size of 1200 bytes."""
 MAX_PAYLOAD_BYTES = 512
 BROADCAST_ID_BYTES = 8
 MAX_INCARNATION = 1 << 48
-"""Beyond what any member reaches. Others refuse a higher one, so a member stays at it."""
+"""The highest valid incarnation, which is not reached in practice.
+
+Members stop at it, because other nodes reject higher values.
+"""
 
 _PLAIN = struct.Struct(">BBI")
 _REQUEST = struct.Struct(">BBI16s")
@@ -47,7 +51,7 @@ _ALIVE = struct.Struct(">B16sQH")
 _ACCUSED = struct.Struct(">B16sQ16s")
 _BROADCAST = struct.Struct(">B8sH")
 _BROADCAST_KIND = 4
-"""After the values of `Status`, which are the kinds of the other news."""
+"""The update kind of a broadcast. It follows the `Status` values, which are the kinds of the other updates."""
 
 _STATE = struct.Struct(">BH")
 _BELIEF = struct.Struct(">B16sQIH")
@@ -55,7 +59,7 @@ MAX_STATE_BYTES = _STATE.size + MAX_MEMBERS * (_BELIEF.size + MAX_METADATA_BYTES
 
 
 def pack_message(message: Message) -> bytes:
-    """The head of a datagram; packed news may follow, up to `MAX_DATAGRAM_BYTES`."""
+    """Encode the header of a datagram. Packed updates may be appended, up to `MAX_DATAGRAM_BYTES`."""
     match message:
         case Ping(number):
             return _PLAIN.pack(PROTOCOL_VERSION, _PING, number)
@@ -81,7 +85,7 @@ def pack_news(news: News) -> bytes:
 
 
 def unpack_datagram(data: bytes) -> tuple[Message, list[News]]:
-    """Raises `Malformed`."""
+    """Decode a datagram into its message and updates. Raises `Malformed`."""
     if not _PLAIN.size <= len(data) <= MAX_DATAGRAM_BYTES:
         raise Malformed(f"a datagram of {len(data)} bytes; they have {_PLAIN.size} to {MAX_DATAGRAM_BYTES}")
     version, kind, number = _PLAIN.unpack_from(data)
@@ -131,13 +135,13 @@ def _unpack_news(data: bytes, position: int) -> list[News]:
 
 @functools.lru_cache(maxsize=2048)
 def _unpack_alive(data: bytes) -> Alive:
-    """The same few come again and again: each node tells each news to several others."""
+    """Decode an `Alive` update. Results are cached, because the same update arrives from several nodes."""
     _, member, incarnation, _ = _ALIVE.unpack_from(data)
     return Alive(member, _counted(incarnation), unpack_metadata(data[_ALIVE.size :]))
 
 
 def pack_state(beliefs: Iterable[Belief]) -> bytes:
-    """For a reliable stream, at most `MAX_STATE_BYTES`."""
+    """Encode a membership state of at most `MAX_STATE_BYTES`, to be sent over a reliable stream."""
     parts: list[bytes] = []
     for belief in beliefs:
         packed = pack_metadata(belief.metadata)
@@ -147,7 +151,7 @@ def pack_state(beliefs: Iterable[Belief]) -> bytes:
 
 
 def unpack_state(data: bytes) -> list[Belief]:
-    """Raises `Malformed`."""
+    """Decode a membership state. Raises `Malformed`."""
     if not _STATE.size <= len(data) <= MAX_STATE_BYTES:
         raise Malformed(f"a state of {len(data)} bytes; they have {_STATE.size} to {MAX_STATE_BYTES}")
     version, count = _STATE.unpack_from(data)

@@ -1,9 +1,9 @@
-"""How fast a cluster notices things, and what it holds at most. Pure values.
+"""The timing parameters and size limits of the membership protocol.
 
-The defaults are made for 3 to 100 nodes: whoever is killed is suspected everywhere within 2 s and dead within 10 s.
-A member is probed by each of `watchers` neighbours once a `period_seconds`; a probe takes `tries` times `try_seconds`;
-the news of it needs a few rounds of `gossip_seconds`. That makes the 2 s. The suspicion's own time
-(`gossip.core.suspicion`) makes the 10 s.
+The defaults suit 3 to 100 nodes. A killed node is suspected everywhere within 2 s and declared dead within 10 s. The 2
+s have three parts: each of `watchers` neighbours probes a member once per `period_seconds`, a probe takes `tries` times
+`try_seconds`, and the result spreads in a few rounds of `gossip_seconds`. The suspicion timeout
+(`gossip.core.suspicion`) accounts for the rest of the 10 s.
 """
 
 from __future__ import annotations
@@ -11,41 +11,44 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 MAX_MEMBERS = 1024
-"""Remembered ones included. A member costs about a kilobyte, here and in each exchange of states."""
+"""The maximum number of members, including those that died or left.
+
+Each takes about a kilobyte, both in memory and in every state exchange.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """All nodes of a cluster should have the same; nothing breaks where they differ for a while."""
+    """The protocol parameters. All nodes should use the same values, but temporary differences are harmless."""
 
     period_seconds: float = 1.0
-    """In which a node probes its `watchers` next members and one more, drawn from all."""
+    """The period in which a node probes the next `watchers` members on the ring and one random member."""
     watchers: int = 3
     tries: int = 5
-    """Pings of one probe: a lost datagram says nothing of a member."""
+    """The number of pings per probe. One lost datagram is no evidence that a member has failed."""
     try_seconds: float = 0.1
-    """Between them. `tries` times this is the time from the first ping to the verdict."""
+    """The interval between the pings of a probe. A probe fails after `tries` such intervals."""
     helpers: int = 3
-    """Members that are asked to ping in our place, at the third try and others at the fourth."""
+    """The number of members chosen to ping the target indirectly, on the third try and again on the fourth."""
 
     gossip_seconds: float = 0.05
-    """Between rounds of gossip while there is news, and only then."""
+    """The interval between gossip rounds, which run only while updates are queued."""
     fanout: int = 3
     retransmits: int = 5
-    """Times the order of magnitude of the cluster: how often a node passes a piece of news on."""
+    """The number of times that a node retransmits an update, before scaling by the cluster's order of magnitude."""
     max_news: int = 2048
-    """Pieces of news waiting to be passed on. The one told most often makes room."""
+    """The maximum number of queued updates. A full queue drops the update that was sent most often."""
 
     suspicion_seconds: float = 2.0
-    """Times the order of magnitude of the cluster: the time to refute a suspicion that others confirm."""
+    """The time allowed to refute a confirmed suspicion, before scaling by the cluster's order of magnitude."""
     lone_suspicion_seconds: float = 3.0
-    """What is added while nobody confirms it."""
+    """The time added to the suspicion timeout while no other member confirms the suspicion."""
 
     exchange_seconds: float = 30.0
-    """Between exchanges of the whole state with a random member, for what gossip has missed."""
+    """The interval between full state exchanges with a random member, which repair what gossip has missed."""
     reconnect_seconds: float = 10.0
-    """Between attempts to reach a dead member: two halves of a split cluster find each other again."""
+    """The interval between attempts to reach a dead member, which let a partitioned cluster merge again."""
     forget_seconds: float = 86_400.0
-    """After which a member that left or died is forgotten."""
+    """The time after which a member that left or died is removed from the table."""
     max_stall_seconds: float = 0.25
-    """A timer that is later than this says that this process stood still, and nothing of others."""
+    """The timer delay beyond which this process is considered to have stalled, so timeouts do not count as failures."""

@@ -1,4 +1,4 @@
-"""What the core tells the node it runs in. Pure values."""
+"""The events that the protocol core reports to its node."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from gossip.core.messages import Status
 
 @dataclass(frozen=True, slots=True)
 class MemberChanged:
-    """A member came, went, or says something else of itself."""
+    """A member joined, or its status or metadata changed."""
 
     member: Member
     before: Status | None
-    """None of one that was not known."""
+    """The previous status, or None if the member was unknown."""
 
 
 @dataclass(frozen=True, slots=True)
 class BroadcastReceived:
-    """Once for each broadcast of another member, while the memory of `gossip.core.beliefs` lasts."""
+    """Another member's broadcast arrived. Duplicates are suppressed while `gossip.core.beliefs` retains its ID."""
 
     payload: bytes
 

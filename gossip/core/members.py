@@ -1,7 +1,8 @@
-"""The table of members, as one node believes them to be. Pure.
+"""One node's table of cluster members.
 
-Present members (alive or suspected) stand in a ring by their ids, which are hashes: each watches those that follow it,
-so that nobody depends on being drawn by chance. Those that are gone are remembered, or old news would bring them back.
+Present members (alive or suspected) form a ring ordered by their IDs, which are hashes. Each probes its successors, so
+failure detection does not depend on random selection. Members that died or left stay in the table so that stale updates
+cannot resurrect them.
 """
 
 from __future__ import annotations
@@ -23,34 +24,37 @@ class Member:
     status: Status
     incarnation: int
     since: float
-    """When this node came to believe the status, by its own clock."""
+    """The time at which this node recorded the status, on its own clock."""
 
     def is_older_than(self, incarnation: int, status: Status) -> bool:
-        """The one rule by which beliefs are merged: in whatever order they come, all nodes end with the same."""
+        """Return whether an update supersedes this entry.
+
+        This is the only merge rule, and it makes all nodes converge regardless of the order of updates.
+        """
         return (self.incarnation, self.status) < (incarnation, status)
 
 
 class Members:
-    """All but the node itself."""
+    """The table of all members except this node."""
 
     def __init__(self, me: NodeId) -> None:
         self._me = me
         self._by_id: dict[NodeId, Member] = {}
         self.get: Callable[[NodeId], Member | None] = self._by_id.get
-        """What is believed of one. Asked several times for each datagram, so there is no step between."""
+        """Looks up a member by ID. It is bound directly to the dict because each datagram needs several lookups."""
         self.present: list[NodeId] = []
-        """In order of the ids. Not to be changed from outside."""
+        """The sorted IDs of the alive and suspected members. Callers must not modify the list."""
 
     def __iter__(self) -> Iterator[Member]:
         return iter(self._by_id.values())
 
     @property
     def cluster_size(self) -> int:
-        """Present members and the node itself."""
+        """The number of present members, including this node."""
         return len(self.present) + 1
 
     def put(self, member: Member) -> bool:
-        """False where the table is full; one that is gone makes room for one that is present."""
+        """Store a member, or return False if the table is full. A present member can evict a departed one."""
         known = self._by_id.get(member.id)
         if known is None and len(self._by_id) >= MAX_MEMBERS - 1 and not self._make_room(member):
             return False
@@ -63,12 +67,12 @@ class Members:
         return True
 
     def forget_gone(self, before: float) -> None:
-        """Those that went `before` then."""
+        """Remove the members that died or left before the given time."""
         for member in [member for member in self if member.status.gone and member.since < before]:
             del self._by_id[member.id]
 
     def watched(self, count: int) -> list[NodeId]:
-        """The next `count` members on the ring that are alive, and those between them that are suspected."""
+        """Return the next `count` alive members on the ring, along with the suspected members between them."""
         start = bisect.bisect_left(self.present, self._me)
         found: list[NodeId] = []
         for node in (*self.present[start : start + 2 * count], *self.present[: min(start, 2 * count)])[: 2 * count]:
@@ -79,7 +83,7 @@ class Members:
         return found
 
     def drawn(self, chance: Chance, count: int, without: NodeId | None = None) -> list[NodeId]:
-        """Up to `count` present members."""
+        """Return up to `count` randomly chosen present members, excluding `without`."""
         drawn = chance.sample(self.present, min(count + 1, len(self.present)))
         return [node for node in drawn if node != without][:count]
 

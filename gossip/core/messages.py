@@ -1,6 +1,6 @@
-"""What members say to each other. Pure values; `gossip.core.codec` knows their bytes.
+"""The messages of the membership protocol, which `gossip.core.codec` encodes.
 
-Nobody says who he is: the transport has proved it before a datagram gets here.
+Messages do not identify their sender, because the transport has already authenticated it.
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ from typing import TypeAlias
 from gossip.core.metadata import Metadata
 
 NodeId: TypeAlias = bytes
-"""16 bytes of the hash of a node's public key; `NODE_ID_BYTES` of them."""
+"""A node's identifier: `NODE_ID_BYTES` bytes of the hash of its public key."""
 
 NODE_ID_BYTES = 16
 
 
 class Status(enum.IntEnum):
-    """What is believed of a member. Of two beliefs about the same incarnation the higher one counts."""
+    """The status of a member. For the same incarnation, the higher value takes precedence."""
 
     ALIVE = 0
     SUSPECT = 1
@@ -33,12 +33,12 @@ class Status(enum.IntEnum):
 @dataclass(frozen=True, slots=True)
 class Ping:
     number: int
-    """The answer carries it."""
+    """The sequence number, which the response repeats."""
 
 
 @dataclass(frozen=True, slots=True)
 class PingRequest:
-    """Asks a third member to ping `target`, for the way between the two may be what is broken."""
+    """A request that a third member ping `target`, in case only the direct network path is broken."""
 
     number: int
     target: NodeId
@@ -51,14 +51,14 @@ class Ack:
 
 @dataclass(frozen=True, slots=True)
 class Nack:
-    """A helper got no answer either. That it says so shows that the asking node itself hears well."""
+    """A helper's report that the target did not respond. It shows that the requester's own network works."""
 
     number: int
 
 
 @dataclass(frozen=True, slots=True)
 class Gossip:
-    """Nothing but news."""
+    """A message that only carries updates."""
 
 
 Message: TypeAlias = Ping | PingRequest | Ack | Nack | Gossip
@@ -66,7 +66,7 @@ Message: TypeAlias = Ping | PingRequest | Ack | Nack | Gossip
 
 @dataclass(frozen=True, slots=True)
 class Alive:
-    """A member says this of itself: only it raises its incarnation."""
+    """A member's announcement that it is alive. Only the member itself raises its incarnation."""
 
     member: NodeId
     incarnation: int
@@ -75,7 +75,7 @@ class Alive:
 
 @dataclass(frozen=True, slots=True)
 class Accusation:
-    """`accuser` believes that the member is `status`, which is not alive. Of LEFT the member itself is the accuser."""
+    """A claim by `accuser` that a member is suspected, is dead or has left. For LEFT, the accuser is the member."""
 
     status: Status
     member: NodeId
@@ -85,7 +85,7 @@ class Accusation:
 
 @dataclass(frozen=True, slots=True)
 class Broadcast:
-    """Bytes of the application, to every member once."""
+    """An application payload to be delivered once to every member."""
 
     id: bytes
     payload: bytes
@@ -96,11 +96,11 @@ News: TypeAlias = Alive | Accusation | Broadcast
 
 @dataclass(frozen=True, slots=True)
 class Belief:
-    """What one node believes of a member, as it tells it in an exchange of states."""
+    """One node's view of a member, as sent in a state exchange."""
 
     member: NodeId
     status: Status
     incarnation: int
     gone_seconds: int
-    """Since it died or left; 0 for the others. A duration, for no two clocks agree."""
+    """The time since the member died or left, or 0 if it is present. A duration avoids comparing clocks."""
     metadata: Metadata

@@ -1,7 +1,7 @@
-"""What a member says of itself, and its bytes. Pure.
+"""Defines and encodes the metadata that a member advertises.
 
-Length-prefixed texts and big-endian numbers. What a newer version appends is kept and passed on, not understood.
-Must not know: what the addresses, regions and cells are used for.
+The encoding uses length-prefixed strings and big-endian numbers. Fields appended by a newer version are preserved and
+forwarded without being interpreted.
 """
 
 from __future__ import annotations
@@ -15,35 +15,35 @@ MAX_ADDRESS_BYTES = 100
 MAX_NAME_BYTES = 63
 MAX_EXTENSION_BYTES = 64
 MAX_METADATA_BYTES = 1 + MAX_ADDRESSES * (1 + MAX_ADDRESS_BYTES) + 3 * (1 + MAX_NAME_BYTES) + 20 + MAX_EXTENSION_BYTES
-"""So that the news of one member fits into a datagram, whatever it says."""
+"""The maximum size of encoded metadata, chosen so that any one member's update fits in a datagram."""
 
 _NUMBERS = struct.Struct(">BBHQQ")
 
 
 class Malformed(ValueError):
-    """Bytes that no node of a known version sends. `str()` says what is wrong with them."""
+    """The input is not valid in any supported protocol version. The message describes the problem."""
 
 
 @dataclass(frozen=True, slots=True)
 class Metadata:
-    """Raises `ValueError` where a part is too long to be told to others."""
+    """The properties that a member advertises. Raises `ValueError` if a field is too long or out of range."""
 
     addresses: tuple[str, ...]
-    """Where its cluster port is reached, best first, as multiaddrs."""
+    """The multiaddrs of the member's cluster port, in order of preference."""
     region: str
     cell: str = ""
-    """The failure domain; "" where it shares none."""
+    """The failure domain, or "" if the member does not share one."""
     version: str = ""
-    """Of its software, for people."""
+    """The software version, for display."""
     oldest_protocol: int = 1
     newest_protocol: int = 1
-    """Which versions of this protocol it speaks."""
+    """The upper end of the range of gossip protocol versions that the member supports."""
     stores: int = 0
     capacity_bytes: int = 0
     free_bytes: int = 0
-    """Of all its stores together; which they are, the database knows."""
+    """The total free space of the member's stores. The individual stores are recorded in the database."""
     extension: bytes = b""
-    """What a newer version says besides."""
+    """Additional fields from a newer version."""
 
     def __post_init__(self) -> None:
         if len(self.addresses) > MAX_ADDRESSES:
@@ -68,7 +68,7 @@ class Metadata:
 
 @functools.lru_cache(maxsize=2048)
 def pack_metadata(metadata: Metadata) -> bytes:
-    """At most `MAX_METADATA_BYTES`."""
+    """Encode metadata in at most `MAX_METADATA_BYTES`."""
     texts = (*metadata.addresses, metadata.region, metadata.cell, metadata.version)
     numbers = _NUMBERS.pack(
         metadata.oldest_protocol,
@@ -90,7 +90,7 @@ def pack_metadata(metadata: Metadata) -> bytes:
 
 @functools.lru_cache(maxsize=2048)
 def unpack_metadata(data: bytes) -> Metadata:
-    """Raises `Malformed`. The same bytes come again and again, from every side: they are read once."""
+    """Decode metadata, or raise `Malformed`. Results are cached, because many nodes send the same bytes."""
     if not data:
         raise Malformed("a member without metadata")
     texts, position = [], 1

@@ -1,6 +1,6 @@
-"""News on their way to others: what was told least goes first, and nothing is told for ever. Pure.
+"""Queues gossip updates for a limited number of transmissions, sending the least transmitted first.
 
-There is one piece of news about a subject at a time; a newer one takes its place. Must not know: what the bytes mean.
+The queue holds one update per subject. A newer update replaces the older one.
 """
 
 from __future__ import annotations
@@ -11,15 +11,15 @@ class NewsQueue:
         self._max_news = max_news
         self._times_told: dict[bytes, int] = {}
         self._waiting: list[dict[bytes, bytes]] = [{}]
-        """By how often they were told, in the order in which they came."""
+        """The updates, grouped by transmission count and in arrival order within each group."""
         self._least_bytes = 0
-        """No piece that waits is smaller: with less room there is nothing to search for."""
+        """A lower bound on the size of the queued updates. The search stops when less space than this remains."""
 
     def __len__(self) -> int:
         return len(self._times_told)
 
     def put(self, subject: bytes, news: bytes) -> None:
-        """`news` are packed. A full queue lets go of what was told most."""
+        """Queue a packed update. If the queue is full, drop the update that was sent most often."""
         self._drop(subject)
         if len(self) >= self._max_news:
             most_told = next(waiting for waiting in reversed(self._waiting) if waiting)
@@ -29,7 +29,7 @@ class NewsQueue:
         self._waiting[0][subject] = news
 
     def take(self, room_bytes: int, times: int) -> list[bytes]:
-        """What fits, to be told once more now. Each piece is told so many `times` in all."""
+        """Return the updates to send in `room_bytes`. An update leaves the queue after `times` transmissions."""
         if not self._times_told:
             return []
         taken = self._fitting(room_bytes)
@@ -45,7 +45,7 @@ class NewsQueue:
         return [news for _, _, news in taken]
 
     def _fitting(self, room_bytes: int) -> list[tuple[int, bytes, bytes]]:
-        """How often each was told, its subject, and itself."""
+        """Return the transmission count, subject and data of the updates that fit in `room_bytes`."""
         found: list[tuple[int, bytes, bytes]] = []
         for told, waiting in enumerate(self._waiting):
             for subject, news in waiting.items():

@@ -1,7 +1,7 @@
-"""Datagrams to be sent, each filled up with news. Pure.
+"""Queues outgoing datagrams and piggybacks updates on them.
 
-The buddy system of Lifeguard is here: who is believed to be anything but alive hears so first, with whatever is sent to
-it, and can refute at once.
+This also implements Lifeguard's buddy system: every datagram to a member that is not considered alive includes the
+accusation, so that the member can refute it immediately.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ class Outbox:
         self.news = NewsQueue(config.max_news)
 
     def send(self, to: NodeId, message: Message, first: bytes = b"") -> None:
-        """`first` are packed news that this member must hear."""
+        """Queue a datagram. `first` holds packed updates that must be included for this recipient."""
         data = pack_message(message) + first
         known = self._members.get(to)
         if known is not None and known.status is not Status.ALIVE:

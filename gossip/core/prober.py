@@ -1,7 +1,6 @@
-"""Probes: pings, pings through others, and the verdict. Pure.
+"""Detects failed members with direct and indirect pings.
 
-Each period a node probes the members that follow it on the ring and one more, drawn in a shuffled round through all.
-Must not know: what becomes of a member that failed.
+In each period, a node probes its successors on the ring and one more member, taken from a shuffled list of all members.
 """
 
 from __future__ import annotations
@@ -18,12 +17,12 @@ from gossip.core.outbox import Outbox
 from gossip.core.timers import Timers
 
 MAX_RELAYS = 512
-"""Pings in others' place at a time. Who asks for more than that gets no answer."""
+"""The maximum number of concurrent pings on behalf of other members. Further requests are ignored."""
 
 MAX_ROUND_TRIP_SECONDS = 2.0
-"""Further away than any network is; an answer that takes longer was held up."""
+"""The longest plausible round-trip time. A slower response was delayed by something other than distance."""
 MAX_LATE = 64
-"""Failed probes whose answers may still come: they say how far away a member is."""
+"""The maximum number of failed probes retained so that late responses can still yield a round-trip time."""
 
 _HELPED_TRIES = (3, 4)
 _NUMBERS = 1 << 32
@@ -40,7 +39,7 @@ class _Probe:
 
 @dataclass(frozen=True, slots=True)
 class _Relay:
-    """A ping in the place of `asker`, who called it `number`."""
+    """An indirect ping on behalf of `asker`, whose request had the sequence number `number`."""
 
     target: NodeId
     asker: NodeId
@@ -71,12 +70,12 @@ class Prober:
         self._relays: dict[int, _Relay] = {}
         self._late: dict[int, _Probe] = {}
         self._round_trips: dict[NodeId, float] = {}
-        """Of members for whom `tries` times `try_seconds` may be too short, in seconds."""
+        """The round-trip times in seconds of members for which `tries` times `try_seconds` may be too short."""
         self._round: list[NodeId] = []
         self._stopped = False
 
     def start_period(self, now: float) -> None:
-        """Spreads the probes of a period over it, and calls itself for the next one."""
+        """Schedule this period's probes at even intervals, and schedule the next period."""
         if self._stopped:
             return
         targets = self._members.watched(self._config.watchers)
@@ -88,12 +87,12 @@ class Prober:
         self._timers.at(now + self._config.period_seconds, self.start_period)
 
     def stop(self) -> None:
-        """Others may still ask this node to ping for them."""
+        """Stop probing. The node still sends indirect pings for other members."""
         self._stopped = True
         self._probes.clear()
 
     def forget_probes(self) -> None:
-        """Their answers may have come while this node stood still: no verdict on anybody."""
+        """Discard the running probes without failing them, since responses may have arrived during a stall."""
         self._probes.clear()
 
     def hear_ack(self, number: int, sender: NodeId, now: float) -> None:
@@ -157,8 +156,11 @@ class Prober:
         self._timers.at(now + self._config.try_seconds * self._awareness.patience, self._try, number)
 
     def _measure(self, target: NodeId, seconds: float) -> None:
-        """Lost pings make it longer than it is, so the shortest of late counts. Most members answer before the second
-        ping: nothing is kept of them."""
+        """Update the round-trip estimate of a member.
+
+        Lost pings inflate samples, so the shortest recent one is used. Nothing is stored for members that respond
+        before the second ping, as most do.
+        """
         known = min(seconds, 1.25 * self._round_trips.pop(target, seconds))
         if self._config.try_seconds < known <= MAX_ROUND_TRIP_SECONDS:
             self._round_trips[target] = known

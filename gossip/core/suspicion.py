@@ -1,6 +1,6 @@
-"""How long a suspected member has to refute (Lifeguard's dynamic suspicion timeout). Pure.
+"""Computes Lifeguard's dynamic suspicion timeout, the time that a member has to refute a suspicion.
 
-Long while only one node suspects it, for that one may be wrong; shorter with each that says so independently.
+The timeout is long while there is only one accuser, which may be wrong. Each independent confirmation shortens it.
 """
 
 from __future__ import annotations
@@ -12,16 +12,16 @@ from gossip.core.config import Config
 from gossip.core.messages import NodeId
 
 MAX_CONFIRMATIONS = 2
-"""After which more make no difference, and are not passed on."""
+"""The number of confirmations after which further ones have no effect and are not forwarded."""
 
 
 def magnitude(members: int) -> float:
-    """News needs so much longer in larger clusters: 1 up to ten members, 2 with a hundred."""
+    """Return how dissemination time scales with cluster size: 1 for up to ten members, 2 for a hundred."""
     return max(1.0, math.log10(max(1, members)))
 
 
 def suspicion_seconds(config: Config, members: int, confirmations: int, patience: int) -> float:
-    """From the first accusation to death. `patience` is the local health's."""
+    """Return the time from the first accusation until death is declared. `patience` is the local health multiplier."""
     # Neither the member itself nor the first accuser confirms.
     possible = min(MAX_CONFIRMATIONS, max(0, members - 2))
     open_share = 1 - math.log1p(min(confirmations, possible)) / math.log1p(possible) if possible else 0.0
@@ -31,14 +31,14 @@ def suspicion_seconds(config: Config, members: int, confirmations: int, patience
 
 @dataclass(slots=True)
 class Suspicion:
-    """One that runs. The accusers are independent: each has probed for itself."""
+    """An active suspicion. Each accuser has probed the member independently."""
 
     incarnation: int
     since: float
     accusers: set[NodeId] = field(default_factory=set)
 
     def confirm(self, accuser: NodeId) -> bool:
-        """Whether this is news to others too."""
+        """Record an accuser and return whether its accusation should be forwarded."""
         if accuser in self.accusers or len(self.accusers) > MAX_CONFIRMATIONS:
             return False
         self.accusers.add(accuser)

@@ -1,10 +1,9 @@
-"""The membership protocol of one node, as a machine that is polled. Pure.
+"""Implements one node's membership protocol as a polled state machine.
 
-Whoever drives it calls `receive_datagram` and `handle_timer`, then fetches what came of it: `datagrams_to_send`,
-`next_exchange`, `next_event`, and `get_timer` for when to call again. After every call: what waits there is not
-thrown away. `now` are seconds of a clock that never falls; the clocks of two nodes need not agree.
-
-Must not know: sockets, addresses, secrets. The transport proves who sent a datagram before it gets here.
+The driver calls `receive_datagram` and `handle_timer`. After every call it must collect the output, which otherwise
+accumulates, from `datagrams_to_send`, `next_exchange` and `next_event`. `get_timer` returns the next deadline. `now` is
+in seconds on a monotonic clock, and the clocks of different nodes need not agree. The transport must authenticate the
+sender of each datagram.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ from gossip.core.timers import Timers
 
 
 class Swim:
-    """Starts alone. It joins by one exchange of states with any member: see `state`."""
+    """The SWIM state of a node. It starts alone and joins by exchanging `state` with any member."""
 
     def __init__(
         self, node: NodeId, metadata: Metadata, chance: Chance, now: float, config: Config | None = None
@@ -76,7 +75,10 @@ class Swim:
             failed=self._beliefs.accuse,
         )
         self._exchanges: deque[NodeId] = deque(maxlen=3)
-        """One of each kind: an older wish is as good as a newer one."""
+        """The pending exchange partners.
+
+        There is room for one per kind of exchange, since any request is as useful as another.
+        """
         self._introduces_at = now
         self._gossips = False
         self._beliefs.say_of_myself(Status.ALIVE, metadata, now)
@@ -87,7 +89,7 @@ class Swim:
     # --- What comes in ------------------------------------------------------------------------------------------------
 
     def receive_datagram(self, data: bytes, sender: NodeId, now: float) -> None:
-        """Raises `Malformed`, and then nothing has changed."""
+        """Process a datagram. Raises `Malformed` without changing any state."""
         message, news = unpack_datagram(data)
         answers = {answer: None for each in news if (answer := self._beliefs.hear(each, now))}
         match message:
@@ -106,14 +108,14 @@ class Swim:
         self._gossip_soon(now)
 
     def receive_state(self, data: bytes, sender: NodeId, now: float) -> None:
-        """The other half of an exchange. Raises `Malformed`, and then nothing has changed."""
+        """Merge the state received in an exchange. Raises `Malformed` without changing any state."""
         beliefs = unpack_state(data)
         for belief in beliefs:
             self._beliefs.learn(belief, sender, now)
         self._gossip_soon(now)
 
     def handle_timer(self, now: float) -> None:
-        """To be called at `get_timer()`, or whenever: early calls do nothing."""
+        """Run the timers that are due. Call this at the time that `get_timer()` returns; earlier calls do nothing."""
         due = self._timers.next_due()
         if due is not None and now - due > self._config.max_stall_seconds:
             self._prober.forget_probes()
@@ -125,13 +127,13 @@ class Swim:
     # --- What the node wants ------------------------------------------------------------------------------------------
 
     def set_metadata(self, metadata: Metadata, now: float) -> None:
-        """Tells all members. Each change goes to everybody: round what changes all the time."""
+        """Publish changed metadata to all members. Callers should round values that change constantly."""
         if metadata != self._beliefs.me.metadata and self._beliefs.me.status is Status.ALIVE:
             self._beliefs.say_of_myself(Status.ALIVE, metadata, now)
             self._gossip_soon(now)
 
     def broadcast(self, payload: bytes, now: float) -> None:
-        """To every member, most likely once, within a second; never to this one."""
+        """Send a payload to all other members. Delivery is best effort, usually once and within a second."""
         if len(payload) > MAX_PAYLOAD_BYTES:
             raise ValueError(f"a broadcast of {len(payload)} bytes; at most {MAX_PAYLOAD_BYTES} fit beside other news")
         identity = self._chance.getrandbits(8 * BROADCAST_ID_BYTES).to_bytes(BROADCAST_ID_BYTES, "big")
@@ -140,7 +142,10 @@ class Swim:
         self._gossip_soon(now)
 
     def leave(self, now: float) -> None:
-        """Says goodbye at once. Keep driving while there is `news_waiting`, for a second at most; then stop."""
+        """Announce that this node is leaving.
+
+        The driver should continue while `news_waiting` is nonzero, for at most a second, and then stop.
+        """
         self._prober.stop()
         self._beliefs.say_of_myself(Status.LEFT, self._beliefs.me.metadata, now)
         self._gossip(now)
@@ -148,9 +153,10 @@ class Swim:
     # --- What comes out -----------------------------------------------------------------------------------------------
 
     def datagrams_to_send(self) -> list[tuple[NodeId, bytes]]:
-        """To whom, and at most `MAX_DATAGRAM_BYTES`, to be sent once and unreliably.
+        """Dequeue the outgoing datagrams as (recipient, data) pairs, to be sent once without retransmission.
 
-        To `members`, whose metadata say where they are, or back to who has just sent something.
+        Each has at most `MAX_DATAGRAM_BYTES`. The recipient is either one of `members`, whose metadata has its
+        addresses, or the sender of a datagram that just arrived.
         """
         return self._outbox.drain()
 
@@ -161,14 +167,15 @@ class Swim:
         return self._beliefs.events.popleft() if self._beliefs.events else None
 
     def next_exchange(self) -> NodeId | None:
-        """Whom to exchange states with, over a reliable stream. It may be gone, and then nothing comes of it.
+        """Return the next node with which to exchange state over a reliable stream, or None.
 
-        One of `members`, or who has just sent something and is none yet.
+        The node is one of `members`, or a recent sender that is not a member yet. It may be unreachable, in which case
+        the exchange is skipped.
         """
         return self._exchanges.popleft() if self._exchanges else None
 
     def state(self, now: float) -> bytes:
-        """What to send in an exchange. The one who was asked first receives the other's, then answers with this."""
+        """Return the encoded state to send in an exchange. The responder merges the initiator's state first."""
         known = (*self._members, self._beliefs.me)
         return pack_state(
             Belief(
@@ -187,17 +194,17 @@ class Swim:
 
     @property
     def members(self) -> tuple[Member, ...]:
-        """All others that are known, those that left or died too."""
+        """All other known members, including those that left or died."""
         return tuple(self._members)
 
     @property
     def health_score(self) -> int:
-        """0 is well. Others hear or answer this node badly where it is more, or it stood still."""
+        """The local health score. 0 is healthy, and higher values indicate poor connectivity or stalls."""
         return self._awareness.score
 
     @property
     def news_waiting(self) -> int:
-        """Pieces of news that this node still passes on; at most `Config.max_news`."""
+        """The number of updates that are still being retransmitted, at most `Config.max_news`."""
         return len(self._outbox.news)
 
     # --- Gossip and anti-entropy --------------------------------------------------------------------------------------
@@ -220,7 +227,11 @@ class Swim:
                 self._outbox.send(node, Gossip())
 
     def _introduce(self, stranger: NodeId, now: float) -> None:
-        """It knows this node, but news of it have ended before they came here: where several join at once, say."""
+        """Request a state exchange with an unknown sender, at most once per period.
+
+        Its announcement may have stopped circulating before it reached this node, for example when several nodes join
+        at once.
+        """
         if now >= self._introduces_at:
             self._introduces_at = now + self._config.period_seconds
             self._exchanges.append(stranger)
@@ -231,7 +242,11 @@ class Swim:
         self._timers.at(now + self._config.exchange_seconds, self._exchange)
 
     def _reconnect(self, now: float) -> None:
-        """As a whole the present members try about one dead one each time, however many they are."""
+        """Randomly try to reach a dead member.
+
+        The probability falls with the number of present members, so the cluster makes about one attempt per dead member
+        and interval.
+        """
         dead = [member.id for member in self._members if member.status is Status.DEAD]
         if dead and self._chance.random() * self._members.cluster_size < len(dead):
             self._exchanges.extend(self._chance.sample(dead, 1))

@@ -1,6 +1,6 @@
-"""What is due when: one heap for all that the core waits for. Pure.
+"""Schedules all timers of the protocol core in one heap.
 
-Nothing is ever taken out before its time: who was called looks whether it still matters.
+Timers cannot be cancelled. Each callback checks whether it is still needed.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ class Timers:
         self._count = 0
 
     def at(self, due: float, call: Callable[..., None], *arguments: object) -> None:
-        """`call(now, *arguments)` once it is `due`; in the order of the calls where several are."""
+        """Schedule `call(now, *arguments)` for the time `due`. Timers with the same time run in scheduling order."""
         self._count += 1
         heapq.heappush(self._heap, (due, self._count, call, arguments))
 
@@ -24,7 +24,7 @@ class Timers:
         return self._heap[0][0] if self._heap else None
 
     def run(self, now: float) -> None:
-        """Calls what is due; not what that adds for the same moment, so this ends."""
+        """Run the due callbacks. Timers that they add wait for the next call, which guarantees termination."""
         last = self._count
         later = []
         while self._heap and self._heap[0][0] <= now:

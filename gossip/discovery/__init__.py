@@ -1,1 +1,1 @@
-"""Where nodes to try are found, beside what an operator names."""
+"""Discovers the addresses of nodes to join, in addition to those that the operator configures."""

@@ -1,6 +1,6 @@
-"""Finds the nodes that run in pods beside this one: the addresses in the EndpointSlices of their service.
+"""Discovers nodes in other Kubernetes pods through the EndpointSlices of their service.
 
-Pods that are not ready count: none is before it has reached another. Must not know: what becomes of the addresses.
+Pods that are not ready are included, because no pod becomes ready until it has reached another.
 """
 
 from __future__ import annotations
@@ -20,19 +20,19 @@ logger = logging.getLogger(__name__)
 FIRST_WAIT_SECONDS = 1.0
 LONGEST_WAIT_SECONDS = 30.0
 MAX_FOUND = 256
-"""Addresses that are remembered; a few are enough to find all."""
+"""The maximum number of addresses retained. A few are enough to discover the whole cluster."""
 MAX_SLICES = 10
-"""In one answer; the next one goes on from there."""
+"""The number of EndpointSlices requested per page."""
 MAX_ANSWERS = 50
 
 
 class EndpointSlices:
-    """A source of addresses to try, while `run()` runs."""
+    """A source of node addresses that polls the Kubernetes API while `run()` is running."""
 
     def __init__(
         self, selector: str, port: int, environment: Mapping[str, str], account: Path = SERVICE_ACCOUNT
     ) -> None:
-        """`selector`: of labels that the slices have. `port`: of all nodes' cluster ports."""
+        """Create the source. `selector` is the slices' label selector, and `port` is every node's cluster port."""
         self._selector = selector
         self._port = port
         self._api = KubernetesApi(environment, account)
@@ -42,7 +42,7 @@ class EndpointSlices:
         return self._found
 
     async def run(self, on_found: Callable[[], None]) -> None:
-        """Until cancelled. What was found last stays while the cluster's API does not answer."""
+        """Poll for addresses until cancelled. The last result is retained while the Kubernetes API is unavailable."""
         wait_seconds, trouble = FIRST_WAIT_SECONDS, ""
         while True:
             try:
@@ -61,13 +61,13 @@ class EndpointSlices:
             wait_seconds = min(2 * wait_seconds, LONGEST_WAIT_SECONDS)
 
     async def look(self) -> tuple[ClusterAddress, ...]:
-        """Raises `CannotAsk`."""
+        """Fetch the current node addresses. Raises `CannotAsk` on failure."""
         async with self._api.asked():
             found = await self._addresses()
         return tuple(address_of(host, self._port) for host in found)
 
     async def _addresses(self) -> Sequence[str]:
-        """Of all slices that the selector finds, as far as they are wanted."""
+        """Return up to `MAX_FOUND` addresses from the slices that match the selector."""
         found: dict[str, None] = {}
         place, matched = "", False
         for _ in range(MAX_ANSWERS):
@@ -88,14 +88,14 @@ class EndpointSlices:
 
 
 def _continued(slices: Any) -> str:
-    """Where the next page begins; "" after the last one."""
+    """Return the continuation token for the next page, or "" after the last page."""
     about = slices.get("metadata") if isinstance(slices, dict) else None
     place = about.get("continue") if isinstance(about, dict) else None
     return place if isinstance(place, str) else ""
 
 
 def _addresses(slices: Any) -> Iterator[str]:
-    """The IP addresses in an EndpointSliceList; what is not like one is left out."""
+    """Yield the IP addresses in an EndpointSliceList, skipping malformed entries and host names."""
     for each in _objects(slices, "items"):
         for endpoint in _objects(each, "endpoints"):
             addresses = endpoint.get("addresses")

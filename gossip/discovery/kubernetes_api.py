@@ -1,6 +1,6 @@
-"""Asks the API of the Kubernetes cluster that this process runs in, over HTTPS with its pod's service account.
+"""Queries the API of the local Kubernetes cluster over HTTPS, using the pod's service account.
 
-https://kubernetes.io/docs/tasks/run-application/access-api-from-pod/
+See https://kubernetes.io/docs/tasks/run-application/access-api-from-pod/.
 """
 
 from __future__ import annotations
@@ -18,16 +18,16 @@ import aiohttp
 SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 TIMEOUT_SECONDS: Final = 10.0
 MAX_ANSWER_BYTES: Final = 8 << 20
-"""An EndpointSlice has up to 1000 endpoints of half a kilobyte."""
+"""The maximum size of a response. An EndpointSlice has up to 1000 endpoints of about 500 bytes each."""
 MAX_REASON_BYTES: Final = 500
 
 
 class CannotAsk(Exception):
-    """`str()` says what is wrong, for an operator."""
+    """A Kubernetes API request failed. The message explains the problem to the operator."""
 
 
 class KubernetesApi:
-    """Of the namespace that the pod is in."""
+    """A read-only Kubernetes API client for the pod's namespace."""
 
     def __init__(self, environment: Mapping[str, str], account: Path = SERVICE_ACCOUNT) -> None:
         self._environment = environment
@@ -39,7 +39,7 @@ class KubernetesApi:
 
     @asynccontextmanager
     async def asked(self) -> AsyncIterator[None]:
-        """Around one or more calls of `get`, which together have `TIMEOUT_SECONDS`. Raises `CannotAsk` only."""
+        """Apply one `TIMEOUT_SECONDS` deadline to the enclosed `get` calls and convert their errors to `CannotAsk`."""
         try:
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 yield
@@ -49,7 +49,7 @@ class KubernetesApi:
             raise CannotAsk(f"the Kubernetes API is unreachable: {error}") from error
 
     async def get(self, group: str, thing: str, query: Mapping[str, str] | None = None) -> Any:
-        """`thing`: a list as `endpointslices`, or one object as `statefulsets/anvil`."""
+        """Fetch `thing`, which is a collection such as `endpointslices` or an object such as `statefulsets/anvil`."""
         host, port = (self._environment.get(f"KUBERNETES_SERVICE_{part}", "") for part in ("HOST", "PORT"))
         if not host:
             raise CannotAsk("KUBERNETES_SERVICE_HOST is not set: this process does not run in a pod")

@@ -1,7 +1,7 @@
-"""Finds nodes of the same cluster on the local network, and lets them find this one: multicast DNS (RFC 6762).
+"""Announces this node and discovers the cluster's other nodes on the local network with multicast DNS (RFC 6762).
 
-What is announced names the cluster by its secret's public name, and where the node's cluster port is reached. Anybody
-can announce anything: who answers there has to prove itself. Must not know: what becomes of the addresses.
+An announcement contains the public name of the cluster secret and the addresses of the node's cluster port.
+Announcements are untrusted, so a discovered node must still authenticate.
 """
 
 from __future__ import annotations
@@ -19,20 +19,24 @@ logger = logging.getLogger(__name__)
 
 SERVICE = "_anvil._udp.local."
 MAX_FOUND = 256
-"""Nodes that are remembered; a few are enough to find all."""
+"""The maximum number of discovered nodes retained. A few are enough to discover the whole cluster."""
 MAX_ADDRESSES = 8
-"""Of one node; it tells two."""
+"""The maximum number of addresses accepted per node. A node announces at most two."""
 LOOKUP_MILLISECONDS = 3000
 _CLUSTER, _ADDRESSES = "cluster", "at"
 
 
 class LocalNetwork:
-    """A source of addresses to try, while `run()` runs."""
+    """A source of node addresses that listens for mDNS announcements while `run()` is running."""
 
     def __init__(
         self, node_id: str, clusters: Sequence[str], told: Sequence[ClusterAddress], listen: ClusterAddress
     ) -> None:
-        """`clusters`: public names of the secrets, the current one first. `told`: where this node is reached."""
+        """Create the source.
+
+        `clusters` holds the public names of the secrets, with the current one first. `told` holds this node's
+        advertised addresses.
+        """
         self._name = f"{node_id}.{SERVICE}"
         self._clusters = clusters
         self._told = told
@@ -44,7 +48,7 @@ class LocalNetwork:
         return [address for addresses in self._found.values() for address in addresses]
 
     async def run(self, on_found: Callable[[], None]) -> None:
-        """Until cancelled; returns at once where the machine has no multicast."""
+        """Announce this node and browse for others until cancelled. Return immediately if multicast is unavailable."""
         everywhere = self._listen.is_wildcard or self._listen.is_name
         try:
             network = AsyncZeroconf(interfaces=InterfaceChoice.All if everywhere else [self._listen.host])
@@ -78,7 +82,7 @@ class LocalNetwork:
             logger.warning("Cannot announce the node by mDNS", extra={"reason": str(error)})
 
     def _notice(self, zeroconf: Zeroconf, service_type: str, name: str, state_change: ServiceStateChange) -> None:
-        """The arguments are named by the library."""
+        """Handle a service change reported by zeroconf, which dictates the parameter names."""
         if state_change is ServiceStateChange.Removed:
             self._found.pop(name, None)
         elif name != self._name and not self._to_look_up.full():

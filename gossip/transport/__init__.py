@@ -1,1 +1,1 @@
-"""How nodes reach each other. Must not know: members, stores."""
+"""Provides the authenticated QUIC transport for gossip between nodes."""

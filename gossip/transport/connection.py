@@ -1,8 +1,8 @@
-"""One QUIC connection between two nodes: first the proofs, then datagrams and exchanges.
+"""Authenticates a QUIC connection between two nodes and carries datagrams and state exchanges over it.
 
-The handshake shows that both ends know the cluster's secret: it resumes a session that never was, from a ticket which
-only the secret yields. Then each end signs, on the first stream, what only the two of them know. Nothing else that
-comes before counts. Must not know: who is dialled and why, what datagrams and exchanges say.
+The handshake proves that both ends know the cluster secret, by resuming a synthetic TLS session whose ticket is derived
+from that secret. Each end then proves its identity on the first stream by signing a value that only the two ends know.
+No other data is accepted before that.
 """
 
 from __future__ import annotations
@@ -29,26 +29,29 @@ from gossip.identity import PROOF_BYTES, NodeKey, NotProved, proved_id
 
 PROOF_STREAM = 0
 MAX_EXCHANGE_BYTES = 1 << 20
-"""More than the state of the largest cluster has."""
+"""The maximum size of an exchange message, which exceeds the state of the largest cluster."""
 MAX_OPEN_EXCHANGES = 8
-"""That data have come of. One at a time is usual."""
+"""The maximum number of partially received exchanges. There is normally only one."""
 MAX_UNHEARD_DATAGRAMS = 64
-"""Sent since anything came from the other end; further ones are lost, as on any bad way."""
+"""The maximum number of datagrams sent without receiving anything from the peer. Further ones are dropped."""
 SILENT_SECONDS = 0.3
-"""At least; an answer, if only QUIC's own, takes a round trip and 25 ms at most."""
+"""The minimum time before a connection counts as silent.
+
+A QUIC acknowledgement takes at most a round trip plus 25 ms.
+"""
 MOST_SILENT_SECONDS = 3.0
 KEY_PACKETS = 1 << 20
-"""After which the keys are renewed: AES-GCM may protect 2^23 packets with one (RFC 9001, 6.6)."""
+"""The number of packets between key updates. An AES-GCM key may protect 2^23 packets (RFC 9001, section 6.6)."""
 _CLIENT, _SERVER = b"client", b"server"
 _T = TypeVar("_T")
 
 
 class Closed(Exception):
-    """The connection is over, or was refused. `str()` says why."""
+    """The connection was closed or refused. The message gives the reason."""
 
 
 class Refusal(enum.IntEnum):
-    """Why this end closes: application error codes on the wire."""
+    """The QUIC application error codes with which this end closes a connection."""
 
     LEAVING = 0
     NO_PROOF = 1
@@ -57,9 +60,10 @@ class Refusal(enum.IntEnum):
 
 
 class SessionSecret:
-    """Takes the key log of one connection, in memory, and keeps a hash of the server's first traffic secret.
+    """An in-memory TLS key log that retains a hash of the server's first traffic secret for channel binding.
 
-    aioquic has no exporter (RFC 8446, 7.5), and this is its public way to a value that only the two ends have.
+    aioquic has no keying material exporter (RFC 8446, section 7.5). The key log is its public interface to a value that
+    only the two ends know.
     """
 
     binding = b""
@@ -71,11 +75,11 @@ class SessionSecret:
         return len(line)
 
     def flush(self) -> None:
-        """Nothing waits."""
+        """Do nothing, since writes are not buffered."""
 
 
 class Owner(Protocol):
-    """What a connection tells the port it belongs to."""
+    """The callbacks through which a connection reports to the port that owns it."""
 
     key: NodeKey
 
@@ -92,11 +96,11 @@ class Owner(Protocol):
     def heard(self, data: bytes, peer: NodeId) -> None: ...
 
     def asked(self, state: bytes, peer: NodeId) -> bytes | None:
-        """The answer of an exchange; None where the question is malformed."""
+        """Return the response to a state exchange, or None if the request is malformed."""
 
 
 class Connection:
-    """`peer` is None until the other end has proved who it is."""
+    """A QUIC connection to another node. `peer` is None until that node has authenticated."""
 
     def __init__(self, quic: QuicConnection, secret: SessionSecret, owner: Owner, *, dialled: bool) -> None:
         self._quic = quic
@@ -114,19 +118,19 @@ class Connection:
         self._began = self._loop.time()
         self._round_trip_seconds = 0.0
         self._packets = 0
-        """Both ways, with the present keys."""
+        """The number of packets sent and received with the current keys."""
         self.peer: NodeId | None = None
         self.ready: asyncio.Future[None] = self._loop.create_future()
-        """Done once the other end is proved; raises `Closed`."""
+        """A future that completes when the peer has authenticated, or fails with `Closed`."""
         self.closed = ""
-        """Why it is over; "" while it is not."""
+        """The reason why the connection closed, or "" while it is open."""
 
     @property
     def address(self) -> NetworkAddress | None:
         return self._quic.get_peer_address()
 
     def is_silent(self) -> bool:
-        """Nothing has come for longer than an answer takes: the other end may be a process that is gone."""
+        """Return whether a response is overdue, which may mean that the peer's process has exited."""
         longest = min(MOST_SILENT_SECONDS, max(SILENT_SECONDS, 2 * self._round_trip_seconds))
         return bool(self._unheard) and self._loop.time() - self._unheard_since > longest
 
@@ -141,7 +145,7 @@ class Connection:
         self._go_on()
 
     def send(self, data: bytes) -> None:
-        """Once and unreliably."""
+        """Send a datagram without retransmission."""
         if self.closed or self._unheard >= MAX_UNHEARD_DATAGRAMS:
             return
         if not self._unheard:
@@ -151,7 +155,7 @@ class Connection:
         self._transmit_soon()
 
     async def exchange(self, state: bytes) -> bytes:
-        """What the other end answers. Raises `Closed`; bound it in time."""
+        """Send a state and return the peer's response. Raises `Closed`. The caller must apply a timeout."""
         if self.closed:
             raise Closed(self.closed)
         stream = self._quic.get_next_available_stream_id()
@@ -172,7 +176,7 @@ class Connection:
             self._transmit()
 
     def drop(self, why: str) -> None:
-        """At once, without a word to the other end."""
+        """Discard the connection immediately, without notifying the peer."""
         self._dropped = True
         self._end(why)
         if self._timer is not None:
@@ -180,8 +184,11 @@ class Connection:
         self._owner.ended(self)
 
     def _way_of(self, address: NetworkAddress) -> NetworkAddress:
-        """A host with several addresses may answer from another one than was dialled, and only that one is known to let
-        packets in. Whose packets these are, their keys prove."""
+        """Return the address to attribute a packet to, which is the dialled one for an outgoing connection.
+
+        A multihomed host may reply from another address, but only the dialled one is known to accept packets. The
+        connection's keys authenticate the packets.
+        """
         dialled = self.address if self._dialled else None
         return dialled or address
 
@@ -193,7 +200,7 @@ class Connection:
         self._transmit()
 
     def _transmit_soon(self) -> None:
-        """What is sent in one go shares packets."""
+        """Defer transmission to the next event loop iteration, so that consecutive sends share packets."""
         if not self._transmits:
             self._transmits = True
             self._loop.call_soon(self._transmit)

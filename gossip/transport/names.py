@@ -1,4 +1,4 @@
-"""From the addresses that people and members give to those of a socket. Names are looked up anew each time."""
+"""Resolves cluster addresses to socket addresses, without caching."""
 
 from __future__ import annotations
 
@@ -11,16 +11,19 @@ from aioquic.quic.connection import NetworkAddress
 from gossip.addresses import ClusterAddress
 
 LOOKUP_SECONDS = 16.0
-"""A resolver waits 5 s for each name server before it asks the next one, and knows three."""
+"""The timeout of a lookup. A resolver tries up to three name servers and waits 5 s for each."""
 MAX_ADDRESSES = 16
-"""Of one name: a headless service may have a hundred nodes, and a few of them are enough to find all."""
+"""The maximum number of addresses used per name.
+
+A headless service may list a hundred nodes, but a few are enough to discover all of them.
+"""
 
 _LOOKUPS = ThreadPoolExecutor(16, "name-lookup")
-"""Threads of their own: look-ups that wait for a dead name server must not hold up other work."""
+"""A dedicated thread pool, so that lookups that wait for a dead name server do not block other work."""
 
 
 async def resolve(address: ClusterAddress, family: int) -> list[NetworkAddress]:
-    """All that the name has, in the order of the resolver. Raises OSError; `str()` is for people."""
+    """Return up to `MAX_ADDRESSES` socket addresses in resolver order. Raises `OSError` with a readable message."""
     flags = socket.AI_V4MAPPED if family == socket.AF_INET6 else 0
     try:
         async with asyncio.timeout(LOOKUP_SECONDS):

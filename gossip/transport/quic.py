@@ -1,7 +1,7 @@
-"""All connections of a node, dialled and accepted, over its one UDP socket.
+"""Multiplexes a node's incoming and outgoing QUIC connections over one UDP socket.
 
-Whoever knows one of the secrets and has a key of its own may connect; the others cost little and learn nothing. How
-many there are is bounded, and so is what strangers can begin. Must not know: members, and what is said to them.
+Any peer that knows an accepted cluster secret and has a node key may connect. Others are rejected cheaply and learn
+nothing. Both the total number of connections and the number of unauthenticated ones are limited.
 """
 
 from __future__ import annotations
@@ -33,14 +33,20 @@ from gossip.transport.connection import Closed, Connection, Refusal, SessionSecr
 logger = logging.getLogger(__name__)
 
 MAX_CONNECTIONS = 1024
-"""Some 65 KB each. A node of a large cluster speaks with a few members at a time; idle ones are closed."""
+"""The maximum number of connections, each of which takes about 65 KB.
+
+Even in a large cluster, a node uses only a few at a time, and idle ones are closed.
+"""
 MAX_STRANGERS = 64
-"""Accepted and not proved yet. The oldest makes room: an honest one takes milliseconds."""
+"""The maximum number of unauthenticated incoming connections.
+
+The oldest is evicted, since a legitimate peer authenticates within milliseconds.
+"""
 IDLE_SECONDS = 60.0
 DIAL_SECONDS = 3.0
-"""For handshake and proofs; a lost packet or two are sent again within it."""
+"""The timeout for the handshake and authentication. It allows for one or two retransmissions."""
 WARN_EVERY_SECONDS = 10.0
-"""Of strangers, however many they are."""
+"""The minimum interval between warnings about rejected peers."""
 _ID_BYTES = 8
 _PROTOCOL = "anvil-gossip/1"
 _SERVER_NAME = "anvil"
@@ -48,12 +54,12 @@ _EVER = (datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC), datetime.datetime(9
 
 
 class Unreachable(Exception):
-    """Nobody who belongs to the cluster answers there. `str()` says what happened."""
+    """No cluster member could be reached at an address. The message gives the reason."""
 
 
 @dataclass(slots=True)
 class Traffic:
-    """Counted since the start."""
+    """The cumulative traffic counters of a port."""
 
     sent_bytes: int = 0
     received_bytes: int = 0
@@ -61,7 +67,7 @@ class Traffic:
 
 
 class QuicPort(asyncio.DatagramProtocol):
-    """Open it with `open()`, from within the event loop; `close()` says goodbye on every connection."""
+    """A node's QUIC endpoint. Call `open()` from within the event loop. `close()` notifies all connected peers."""
 
     def __init__(
         self,
@@ -71,7 +77,11 @@ class QuicPort(asyncio.DatagramProtocol):
         heard: Callable[[bytes, NodeId], None],
         asked: Callable[[bytes, NodeId], bytes | None],
     ) -> None:
-        """`secrets`: the current one, then those that are still accepted. `heard` gets datagrams, `asked` exchanges."""
+        """Create the endpoint.
+
+        `secrets` holds the current secret, followed by the others that are still accepted. `heard` handles incoming
+        datagrams, and `asked` handles incoming exchanges.
+        """
         self.key = key
         self.heard = heard
         self.asked = asked
@@ -97,13 +107,13 @@ class QuicPort(asyncio.DatagramProtocol):
             self._transport.close()
 
     def link(self, node: NodeId) -> Connection | None:
-        """The latest connection with it that is open."""
+        """Return the most recent open connection to the node, if any."""
         return self._links.get(node)
 
     async def dial(self, address: NetworkAddress) -> Connection:
-        """A proved connection with whoever is there. `address`: as the socket's family has them. Raises `Unreachable`.
+        """Open an authenticated connection to an address of the socket's family. Raises `Unreachable`.
 
-        Tries one secret after the other: in a rotation the other end may only know the old one.
+        Each secret is tried in turn, because during a rotation the peer may know only the old one.
         """
         why = ""
         for secret in list(self._secrets):
@@ -181,7 +191,7 @@ class QuicPort(asyncio.DatagramProtocol):
             connection.drop(f"malformed packet: {error!r}")
 
     def error_received(self, exc: Exception) -> None:
-        """Of one packet that could not be sent; QUIC sends again."""
+        """Ignore a failure to send a packet, since QUIC handles packet loss."""
 
     def _refuse(self, stranger: Connection) -> None:
         self.traffic.refused_connections += 1
@@ -215,12 +225,12 @@ class QuicPort(asyncio.DatagramProtocol):
         return connection
 
     def _dialling(self, secret: ClusterSecret, log: SessionSecret) -> QuicConfiguration:
-        """No certificate is trusted: where the session is not resumed, the handshake ends there."""
+        """Return the client configuration. It trusts no certificate, so only a resumed session can succeed."""
         return _with_log(_configuration(is_client=True, session_ticket=_ticket(secret)), log)
 
 
 def shown(address: NetworkAddress | None) -> str:
-    """Of a socket, for a log line."""
+    """Format a socket address for logging."""
     return "" if address is None else f"{address[0]} port {address[1]}"
 
 
@@ -242,7 +252,10 @@ def _configuration(*, is_client: bool, session_ticket: SessionTicket | None = No
 
 
 def _accepting() -> QuicConfiguration:
-    """With a certificate that nobody is shown but who does not know the secret: QUIC wants one."""
+    """Return the server configuration.
+
+    QUIC requires a certificate, so a self-signed one is generated. Only clients that do not know the secret receive it.
+    """
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, _SERVER_NAME)])
     builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), *_EVER)
@@ -256,7 +269,7 @@ def _with_log(configuration: QuicConfiguration, log: SessionSecret) -> QuicConfi
 
 
 def _ticket(secret: ClusterSecret) -> SessionTicket:
-    """As if an earlier session had left it. No early data: those could be replayed."""
+    """Build a synthetic session ticket from the secret. Early data is disabled because it could be replayed."""
     return SessionTicket(
         age_add=0,
         cipher_suite=CipherSuite.AES_256_GCM_SHA384,
