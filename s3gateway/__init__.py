@@ -1,1 +1,1 @@
-"""The S3 protocol adapter: bare ASGI in front of the engine. Knows no Django and no shard."""
+"""Implements the S3 protocol as a plain ASGI application on top of the storage engine, independently of Django."""

@@ -1,4 +1,4 @@
-"""What is counted and logged of every request, once, when it is over. Must not know: how replies are made."""
+"""Records the metrics, traffic counts and log line of each request when it ends."""
 
 from __future__ import annotations
 
@@ -21,25 +21,25 @@ from s3gateway.http.request import Header, header_text
 Count = Callable[[float], None]
 
 access_log = logging.getLogger("anvil.access")
-"""One line a request at INFO; set its level above to be without."""
+"""The logger that emits one INFO line per request. Raise its level to disable these lines."""
 
 NO_OPERATION = "none"
 MAX_LOGGED_TEXT = 512
-"""Characters of a path or user agent that a log line carries."""
+"""The maximum number of characters of a path or user agent in a log line."""
 
 
 class Outcome:
-    """How one request ended; filled by the app."""
+    """The result of a request, filled in by the application."""
 
     __slots__ = ("code", "error_code", "first_byte_at", "reason", "reply_headers", "sent_bytes", "started_at")
 
     def __init__(self) -> None:
         self.started_at = time.monotonic()
         self.code = ""
-        """HTTP status as text; 499: the client left; cut: the reply was broken off."""
+        """The HTTP status as text, "499" if the client disconnected, or "cut" if the response was aborted."""
         self.error_code = ""
         self.reason = ""
-        """Why the store could not serve it, in more words than its client gets."""
+        """The cause of a server error, in more detail than the client receives."""
         self.sent_bytes = 0
         self.first_byte_at = 0.0
         self.reply_headers: Sequence[Header] = ()
@@ -54,10 +54,13 @@ class Outcome:
 
 
 class Accounting:
-    """Keeps the metric children: making one costs more than counting. Their number is rows times statuses."""
+    """Records completed requests.
+
+    Labelled metrics are cached, one per operation and status, because creating one costs more than updating it.
+    """
 
     def __init__(self, traffic: Traffic | None = None, proxies: Sequence[Network] = ()) -> None:
-        """`proxies`: whose word on the client's address counts."""
+        """Create the recorder. `proxies` are the networks trusted to report the client's address."""
         self._traffic = traffic
         self._proxies = proxies
         self._requests: dict[tuple[str, str], Count] = {}
@@ -112,7 +115,7 @@ class Accounting:
 
 
 def log_fields(context: RequestContext) -> dict[str, Any]:
-    """What every log line about a request carries. No query: presigned URLs are secrets."""
+    """Return the fields common to all log lines of a request. The query is omitted, since presigned URLs are secret."""
     return {
         "request_id": context.request_id,
         "operation": NO_OPERATION if context.operation is None else context.operation.name,

@@ -1,7 +1,7 @@
-"""`S3Gateway`: the ASGI application of the S3 protocol, and the only place that sends.
+"""The ASGI application of the S3 API, through which every response is sent.
 
-Gives a request its id, runs the pipeline, turns whatever comes up into a reply, and counts and logs it once. A reply
-that fails after its head was sent is broken off, never silently short. Must not know: operations, authentication.
+It assigns each request an ID, runs the pipeline, converts exceptions to error responses, and records the request once.
+A response that fails after its headers were sent is aborted, never silently truncated.
 """
 
 from __future__ import annotations
@@ -37,13 +37,16 @@ logger = logging.getLogger(__name__)
 
 _MASK = (1 << 64) - 1
 _SPREAD = 0x9E3779B97F4A7C15
-"""Odd, so counting in its steps visits every 64-bit number once: ids look random and never repeat in a process."""
+"""The step between request IDs.
+
+It is odd, so the sequence visits every 64-bit number once. IDs look random and never repeat within a process.
+"""
 
 
 class S3Gateway:
-    """One per worker process. `await gateway(scope, receive, send)` for scopes of type `http` only.
+    """The S3 application of a worker process. It accepts only ASGI scopes of type `http`.
 
-    Must be called in a task of its own for each request, as ASGI servers do: stalled requests are cancelled.
+    Each request must run in its own task, as it does under ASGI servers, because stalled requests are cancelled.
     """
 
     def __init__(
@@ -54,9 +57,10 @@ class S3Gateway:
         now: Callable[[], float] = time.time,
         bind_request_id: Callable[[str], object] | None = None,
     ) -> None:
-        """`handlers` replaces the table's own (tests); `now` gives seconds since 1970.
+        """Create the gateway.
 
-        `bind_request_id` is told each request's id in the request's own context, for the log lines of lower layers.
+        Tests can pass `handlers` to override those of the operation table. `now` returns Unix seconds.
+        `bind_request_id` is called with each request's ID in that request's context, so that lower layers can log it.
         """
         settings = self._settings = services.settings
         self._pipeline = Pipeline(services, handlers)
@@ -79,7 +83,7 @@ class S3Gateway:
         )
         self._flights.report_to(metrics.S3_INFLIGHT.set)
         self.authorizer = NativeAuthorizer(services, self._flights)
-        """Of the native API, whose calls count among these requests."""
+        """The authorizer of the native API, whose calls count towards the same request limits."""
         self._accounting = Accounting(services.traffic, settings.trusted_proxies)
         self._serial = count(int.from_bytes(os.urandom(8)))
         self._host_id = settings.host_id.encode()
@@ -94,16 +98,16 @@ class S3Gateway:
 
     @property
     def transfer_memory_bytes(self) -> int:
-        """Lent to transfers now."""
+        """The memory currently reserved for transfers."""
         return self._flights.lent_bytes
 
     @property
     def transfers_waiting(self) -> int:
-        """In line for memory."""
+        """The number of transfers waiting for memory."""
         return self._flights.waiting
 
     async def refuse(self, scope: Mapping[str, Any], receive: Receive, send: Send) -> None:
-        """The application of connections that are too many: SlowDown to whatever they ask."""
+        """Respond with SlowDown to any request. This is the ASGI application for connections over the limit."""
         await self(scope, receive, send, refused=True)
 
     async def __call__(self, scope: Mapping[str, Any], receive: Receive, send: Send, *, refused: bool = False) -> None:
@@ -156,7 +160,7 @@ class S3Gateway:
     async def _respond(
         self, context: RequestContext, stream: RequestStream, flight: Flight, outcome: Outcome
     ) -> Response:
-        """The handler's reply, or the one of whatever went wrong. Raises only where nobody is left to answer."""
+        """Return the handler's response or an error response. Only disconnects and cancellations propagate."""
         try:
             response = await self._pipeline.run(context, stream, self._now(), flight)
             if self._access_logs is not None:

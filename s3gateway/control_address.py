@@ -1,8 +1,8 @@
-"""Requests of S3 Control, a service that shares S3's endpoint and signature: which bucket do they name? Pure.
+"""Recognises S3 Control requests, which share S3's endpoint and signature, and extracts their bucket.
 
-Their paths begin with a version and end with an ARN. SDKs put the account before the host's name and into a header of
-its own: by that header they are told from requests to a bucket that is called like the version.
-Source: https://docs.aws.amazon.com/AmazonS3/latest/API/API_control_ListTagsForResource.html.
+Their paths start with an API version and end with an ARN. SDKs put the account ID before the host name and in a header.
+That header distinguishes them from requests to a bucket that is named like the version. See
+https://docs.aws.amazon.com/AmazonS3/latest/API/API_control_ListTagsForResource.html.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def of_control(request: S3Request) -> bool:
 
 
 def bucket_of_control(request: S3Request) -> str:
-    """The bucket whose tags are meant: no other resource is served. Raises `S3Error`."""
+    """Return the bucket named by a tagging request. Raises `S3Error` for any other operation or resource."""
     if not request.raw_path.startswith(_TAGS):
         raise not_implemented(f"S3 Control's {request.method} {header_text(request.raw_path)}")
     arn = decode(request.raw_path.removeprefix(_TAGS))

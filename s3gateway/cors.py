@@ -1,7 +1,6 @@
-"""CORS: the rules of a bucket, and what they say about a request from another origin. Pure.
+"""Parses a bucket's CORS rules and applies them to cross-origin requests.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/ManageCorsUsing.html.
-Must not know: where the rules are kept.
+See https://docs.aws.amazon.com/AmazonS3/latest/userguide/ManageCorsUsing.html.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ MAX_RULES: Final = 100
 _VARY: Final = (b"vary", b"Origin, Access-Control-Request-Headers, Access-Control-Request-Method")
 
 SIGNED_ORIGIN: Final = b"x-anvil-origin="
-"""A presigned URL may name the origin whose pages may use it: the console's, whatever the bucket's rules are."""
+"""The query parameter with which a presigned URL allows an origin, such as the console's, regardless of CORS rules."""
 _ORIGIN_PARAMETER: Final = SIGNED_ORIGIN[:-1].decode()
 _EXPOSED: Final = b"ETag, Content-Length, Content-Range, Content-Type, x-amz-version-id, x-amz-request-id"
 _PREFLIGHT_SECONDS: Final = b"600"
@@ -54,7 +53,7 @@ class CorsRule:
 
 
 def parse_cors(root: Element) -> tuple[CorsRule, ...]:
-    """A `CORSConfiguration`. Raises MalformedXML, and InvalidRequest naming what S3 does not support."""
+    """Parse a `CORSConfiguration`. Raises MalformedXML, or InvalidRequest for a value that S3 does not support."""
     rules = tuple(_parse_rule(element) for element in root.all("CORSRule"))
     if root.name != "CORSConfiguration" or not 1 <= len(rules) <= MAX_RULES:
         raise S3Error("MalformedXML")
@@ -114,7 +113,10 @@ def stored_rules(document: str) -> tuple[CorsRule, ...]:
 
 
 def preflight_headers(request: S3Request, document: str | None) -> list[Header]:
-    """The answer to an OPTIONS request; `document`: the bucket's rules. Raises BadRequest, AccessForbidden."""
+    """Return the response headers for an OPTIONS request.
+
+    `document` is the bucket's CORS configuration. Raises BadRequest or AccessForbidden.
+    """
     origin, method = request.header(ORIGIN), request.header(_ASKED_METHOD)
     if not origin:
         raise S3Error("BadRequest", "Insufficient information. Origin request header needed.")
@@ -138,7 +140,7 @@ def preflight_headers(request: S3Request, document: str | None) -> list[Header]:
 
 
 def reply_headers(request: S3Request, document: str | None) -> list[Header]:
-    """What lets a browser's script see the reply; nothing where no rule allows the request."""
+    """Return the CORS response headers, or an empty list if no rule allows the request."""
     origin = request.header(ORIGIN)
     if document is None or not origin:
         return []
@@ -151,7 +153,7 @@ def reply_headers(request: S3Request, document: str | None) -> list[Header]:
 
 
 def named_by_signer(request: S3Request) -> bool:
-    """Whether the URL names the origin that asks. Only a verified signature makes that worth anything."""
+    """Return whether a presigned URL names the request's origin. The signature must be verified separately."""
     return (
         SIGNED_ORIGIN in request.raw_query
         and is_presigned(request)
@@ -160,7 +162,10 @@ def named_by_signer(request: S3Request) -> bool:
 
 
 def signed_origin_headers(request: S3Request) -> list[Header]:
-    """For the preflight and the reply. A preflight is signed by nobody: what follows it must be."""
+    """Return the CORS headers for the origin in a presigned URL.
+
+    A preflight is not authenticated, but the request that follows it must be.
+    """
     headers = [(b"access-control-allow-origin", request.headers[ORIGIN].strip())]
     if request.method == "OPTIONS":
         headers += [
@@ -172,9 +177,9 @@ def signed_origin_headers(request: S3Request) -> list[Header]:
 
 
 def content_guard(headers: Sequence[Header]) -> list[Header]:
-    """What keeps a user's content from running as a page where the console shows it.
+    """Return headers that prevent user content from running as a page when the console displays it.
 
-    Browsers show no PDF in a sandbox, and run none of its scripts in the page.
+    PDFs are not sandboxed, because browsers would not display them and do not run their scripts in the page.
     """
     is_pdf = any(name == b"content-type" and value.lower() == _PDF for name, value in headers)
     return [_NEVER_SNIFFED] if is_pdf else [_NEVER_SNIFFED, _SANDBOXED]
@@ -197,7 +202,7 @@ def _allowed(rule: CorsRule, origin: bytes, asked: Sequence[str]) -> Iterator[He
 
 
 def _matches(pattern: str, text: str) -> bool:
-    """`pattern` has one `*` at the most, which stands for any text."""
+    """Return whether `text` matches `pattern`, which may contain one `*` wildcard."""
     head, star, tail = pattern.partition("*")
     if not star:
         return text == pattern

@@ -1,7 +1,4 @@
-"""Domain error -> S3Error: the one translation of this wire. Pure. A test proves that it is complete.
-
-Must not know: requests, replies.
-"""
+"""Translates domain errors to S3 errors. A test checks that the mapping is complete."""
 
 from __future__ import annotations
 
@@ -18,7 +15,7 @@ Header = tuple[bytes, bytes]
 
 
 def to_s3_error(error: errors.DomainError) -> S3Error:
-    """What the client is told. Raises `error` itself where its class has no translation (an unexpected one: 500)."""
+    """Return the S3 error for a domain error. An error without a translation is raised again and causes a 500."""
     translate = TRANSLATIONS.get(type(error))
     if translate is None:
         raise error
@@ -26,7 +23,7 @@ def to_s3_error(error: errors.DomainError) -> S3Error:
 
 
 def _plain(code: str) -> Callable[[Any], S3Error]:
-    """The code with AWS's own message, where ours would add nothing a client may know."""
+    """Return a translator that uses AWS's default message, for errors that have no details to show the client."""
 
     def translate(_error: errors.DomainError) -> S3Error:
         return S3Error(code)
@@ -35,7 +32,7 @@ def _plain(code: str) -> Callable[[Any], S3Error]:
 
 
 def _told(code: str) -> Callable[[Any], S3Error]:
-    """The code with our sentence, where AWS has none that fits."""
+    """Return a translator that uses the domain error's message, for errors that have no suitable AWS message."""
 
     def translate(error: errors.DomainError) -> S3Error:
         return S3Error(code, str(error))
@@ -65,7 +62,7 @@ def _no_such_version(error: errors.NoSuchVersion) -> S3Error:
 
 
 def marker_refused(method: str, version_id: str, *more: Header) -> S3Error:
-    """A delete marker has nothing that could be read or changed."""
+    """Build the MethodNotAllowed error for an attempt to read or modify a delete marker."""
     return S3Error(
         "MethodNotAllowed",
         fields={"Method": method, "ResourceType": "DeleteMarker"},
@@ -121,7 +118,7 @@ def _bad_digest(error: errors.BadDigest) -> S3Error:
 
 
 def _hex(digest_base64: str) -> str:
-    """AWS names the expected MD5 in hex and the computed one in base64."""
+    """Convert a base64 digest to hex. AWS reports the expected MD5 in hex and the computed one in base64."""
     try:
         return base64.b64decode(digest_base64, validate=True).hex()
     except binascii.Error:
@@ -140,7 +137,10 @@ def _entity_too_small(error: errors.EntityTooSmall) -> S3Error:
 
 
 def _unavailable(said: str) -> Callable[[Any], S3Error]:
-    """What is in trouble, filled in from the error's numbers. Which database or store it is, is for the log."""
+    """Return a ServiceUnavailable translator that formats `said` with the error's attributes.
+
+    The affected database or store is named only in the log.
+    """
 
     def translate(error: errors.DomainError) -> S3Error:
         return S3Error("ServiceUnavailable", said.format_map(vars(error)))

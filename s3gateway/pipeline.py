@@ -1,9 +1,8 @@
-"""The steps of a request by name, in order. Nothing else decides the order.
+"""Runs the steps of an S3 request. Their order is defined only here:
 
-    head -> address -> operation -> caller -> bucket -> permission -> memory -> handler
+    headers -> address -> operation -> caller -> bucket -> permission -> memory -> handler
 
-Nothing of the body has been read before the handler asks for it: `100 Continue` goes out only then.
-Must not know: ASGI messages, how a reply is sent, what any handler does.
+The body is not read, and `100 Continue` is not sent, until the handler needs the body.
 """
 
 from __future__ import annotations
@@ -57,7 +56,7 @@ _OF_WEBSITES = {row.method: row for row in OPERATIONS if row.name in ("GetObject
 
 
 def load_handlers(operations: Sequence[Operation]) -> dict[str, Handler]:
-    """Operation name -> handler. Raises ImportError or AttributeError where a row promises one that is not there."""
+    """Map operation names to handlers. Raises `ImportError` or `AttributeError` if a declared handler is missing."""
     handlers: dict[str, Handler] = {}
     for row in operations:
         if row.module:
@@ -67,7 +66,7 @@ def load_handlers(operations: Sequence[Operation]) -> dict[str, Handler]:
 
 
 class Pipeline:
-    """One per worker. `handlers` may replace the table's own (tests)."""
+    """The request pipeline of one worker. Tests can pass `handlers` to override those of the operation table."""
 
     def __init__(self, services: Services, handlers: Mapping[str, Handler] | None = None) -> None:
         settings = self._settings = services.settings
@@ -86,7 +85,10 @@ class Pipeline:
         )
 
     async def run(self, context: RequestContext, stream: RequestStream, now_seconds: float, flight: Flight) -> Response:
-        """Fills `context` as it goes. Raises S3Error, `ClientDisconnected`, or what nobody expected."""
+        """Process a request, filling in `context`.
+
+        Raises `S3Error`, `ClientDisconnected` or an unexpected exception.
+        """
         call = Call(context, self._services, stream, flight)
         try:
             if self._websites is not None and self._websites.names_bucket(context.request):
@@ -129,12 +131,12 @@ class Pipeline:
             raise
 
     def _service(self, request: S3Request) -> str:
-        """Another service than S3 that the request is for, or "". A bucket's own host has none."""
+        """Return "iam" or "sts" if the request is for that service, or "". A bucket's virtual host serves only S3."""
         service = service_of(request) if request.raw_path == b"/" else ""
         return service if service and self._addressing.address(request).scope is Scope.SERVICE else ""
 
     def _recognise(self, context: RequestContext) -> Operation:
-        """Address and operation. Raises what is wrong with the request's head, before anybody is asked who they are."""
+        """Determine the bucket, key and operation. An invalid request fails here, before authentication."""
         request = context.request
         check_header_size(request.headers, self._settings.max_header_bytes)
         operation = self._router.match_path(request.method, request.raw_path)
@@ -150,7 +152,7 @@ class Pipeline:
         return operation
 
     async def _serve(self, call: Call, operation: Operation) -> Response:
-        """From the permission to the reply. The bucket is known, where there is one."""
+        """Authorize the call, reserve memory and run the handler. Any bucket must already have been looked up."""
         await call.authorization.before_look_up()
         if operation.support is Support.REFUSED:
             raise not_implemented(operation.name)
@@ -166,7 +168,7 @@ class Pipeline:
         return response
 
     async def _answer_browser(self, call: Call, websites: Addressing) -> Response:
-        """From a bucket that is a website. Whoever asks is nobody there, and a query says nothing."""
+        """Serve a website request. Such requests are always anonymous, and their query is ignored."""
         context, asked = call.context, call.request
         context.for_browser = True
         operation = _OF_WEBSITES.get(asked.method)
@@ -193,7 +195,7 @@ class Pipeline:
         return await answer(read_website(text), request, address.key, read)
 
     async def _answer_preflight(self, context: RequestContext) -> Response:
-        """Browsers ask before they send what a page of another origin wants; nobody signs that."""
+        """Respond to a CORS preflight request, which is not authenticated."""
         address = self._addressing.address(context.request)
         context.bucket_name, context.key = address.bucket, address.key
         if named_by_signer(context.request):
@@ -201,7 +203,7 @@ class Pipeline:
         return Response(200, preflight_headers(context.request, await self._cors_rules(context)))
 
     async def cors_headers(self, context: RequestContext) -> list[Header]:
-        """For the reply to a request that a page of another origin sent, also to one that was refused."""
+        """Return the CORS headers for the response to a cross-origin request, including an error response."""
         if context.request.method == "OPTIONS":
             return []
         if context.principal is not None and named_by_signer(context.request):

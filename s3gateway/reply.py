@@ -1,8 +1,8 @@
-"""`Reply`: one response on its way out, as ASGI messages: under back-pressure, whole or visibly broken off.
+"""Sends a response as ASGI messages, with backpressure.
 
-A small reply is two messages without a pause between them, so that a server can send it as one segment. A reply whose
-body fails or falls short after its head was sent is never ended: the server must then cut the connection.
-Must not know: what is being sent, or why.
+A small response is sent as two messages without a pause, so that the server can write them in one segment. If the body
+fails or ends early after the headers were sent, the response is left unfinished, which makes the server abort the
+connection.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _CLOSE = (b"connection", b"close")
 
 
 class ReplyCut(Exception):
-    """The head was sent and the body cannot follow it: whoever called must leave the reply unfinished."""
+    """The body failed after the headers were sent. The caller must leave the response unfinished."""
 
 
 class Reply:
@@ -48,7 +48,10 @@ class Reply:
         self._settings = settings
 
     async def deliver(self, response: Response, headers: Headers) -> None:
-        """`headers` are all but Content-Length and Connection. Raises `ReplyCut`, `ClientDisconnected`."""
+        """Send the response, adding Content-Length and Connection to `headers`.
+
+        Raises `ReplyCut` or `ClientDisconnected`.
+        """
         if isinstance(response.body, bytes):
             await self._deliver(response, headers)
             return
@@ -90,7 +93,7 @@ class Reply:
         await self._last(body)
 
     async def _pieces(self, body: AsyncIterator[Piece], length: int | None) -> None:
-        """Each piece waits until the client took the ones before; the last one ends the reply."""
+        """Stream the body, waiting for the client to consume earlier pieces. The last piece ends the response."""
         outcome = self._outcome
         last: Piece = b""
         largest = sent = 0

@@ -1,7 +1,4 @@
-"""`Services`: what the steps of a request and its handler work with. A new one is added here and where it is made.
-
-Must not know: single requests.
-"""
+"""The dependencies of the request pipeline and its handlers. Add new ones here and where `Services` is constructed."""
 
 from __future__ import annotations
 
@@ -28,30 +25,30 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Services:
-    """One per worker. What is None is not served."""
+    """The services of one worker. A feature whose service is None is disabled."""
 
     directory: Directory
     objects: ObjectStore
     settings: GatewaySettings
     accounts: Accounts | None = None
-    """Answers IAM and STS."""
+    """The implementation of IAM and STS."""
     access_logs: AccessLogs | None = None
     webhooks: WebhookDesk | None = None
     watches: Watches | None = None
     queries: Queries | None = None
-    """Runs S3 Select."""
+    """The runner of S3 Select queries."""
     searches: Searches | None = None
     semantic: SemanticSearches | None = None
-    """Finds documents by what they mean; needs a server of embeddings."""
+    """The semantic document search, which requires an embedding server."""
     permissions: HeldPermissions | None = None
-    """What relationships allow; without them buckets that switch them on are as others."""
+    """The source of relationship-based permissions. Without it, enabling relationships on a bucket has no effect."""
     vectors: VectorStore | None = None
-    """Answers S3 Vectors."""
+    """The store behind S3 Vectors."""
     personal_dbs: PersonalDbs | None = None
-    """The SQLite files that people share in buckets."""
+    """The shared SQLite databases that are stored in buckets."""
     relay: Relay | None = None
-    """Forwards requests for buckets of other regions; without it clients get a redirect."""
+    """The proxy for buckets in other regions. Without it, clients are redirected."""
     relay_keys: RelayKeys | None = None
-    """Recognise what a node of another region has forwarded."""
+    """The keys that verify requests forwarded by a node in another region."""
     traffic: Traffic | None = None
-    """Counts requests for the charts."""
+    """The request counters behind the traffic charts."""

@@ -1,6 +1,6 @@
-"""What a gateway is told at its construction. Pure values; the options table fills them.
+"""The configuration of a gateway, populated from the options table.
 
-Limits are AWS's own unless a comment says otherwise.
+Limits match those of AWS unless noted otherwise.
 """
 
 from __future__ import annotations
@@ -21,64 +21,64 @@ MAX_KEY_BYTES = 1024
 class GatewaySettings:
     region: str = "us-east-1"
     domains: tuple[str, ...] = ()
-    """Lower-case domains under which `bucket.domain` is virtual-host addressing (S3_DOMAINS), without ports."""
+    """The base domains for virtual-hosted-style requests (S3_DOMAINS), in lowercase and without ports."""
     website_domains: tuple[str, ...] = ()
-    """Likewise, but buckets are served to browsers there (S3_WEBSITE_DOMAINS)."""
+    """The base domains under which buckets are served as websites (S3_WEBSITE_DOMAINS), in the same format."""
     region_endpoints: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    """Other regions that have nodes -> their URLs, the best first. It may change at any time."""
+    """The node URLs of each other region, in order of preference. The mapping can change at any time."""
     host_id: str = "anvil"
-    """Sent as x-amz-id-2 and HostId: tells nodes apart."""
+    """The node identifier that is sent as x-amz-id-2 and HostId."""
     server_name: str = "Anvil"
     encrypts_at_rest: bool = True
-    """Whether the engine seals what it stores (ENCRYPT_AT_REST): only then x-amz-server-side-encryption is answered."""
+    """Whether stored data is encrypted (ENCRYPT_AT_REST). Responses report SSE-S3 only if it is."""
 
     archives_need_restore: bool = False
-    """Whether objects of GLACIER and DEEP_ARCHIVE can be read only while they are restored (ARCHIVES_NEED_RESTORE)."""
+    """Whether GLACIER and DEEP_ARCHIVE objects can be read only while they are restored (ARCHIVES_NEED_RESTORE)."""
     accountless_tenant: str = ""
-    """Whose ARNs name no account, as Ceph's do (ACCOUNTLESS_TENANT); "": every ARN names one."""
+    """The tenant whose ARNs have no account, as in Ceph (ACCOUNTLESS_TENANT), or "" if all ARNs have one."""
     lists_usable_buckets: bool = True
     """Whether an app that may not list all buckets is shown those that it may use (LIST_USABLE_BUCKETS)."""
     trusted_proxies: tuple[IPv4Network | IPv6Network, ...] = ()
-    """Proxies whose X-Forwarded-For and X-Forwarded-Proto say where a request comes from (TRUSTED_PROXIES)."""
+    """The proxies whose X-Forwarded-For and X-Forwarded-Proto headers are trusted (TRUSTED_PROXIES)."""
     proxy_tls_version: str = "1.2"
-    """The lowest TLS version that those proxies accept (PROXY_TLS_VERSION)."""
+    """The lowest TLS version that the trusted proxies accept (PROXY_TLS_VERSION)."""
 
     clock_skew_seconds: int = 900
     presign_max_seconds: int = 7 * 24 * 3600
 
     workers: int = 1
-    """Of the node: each keeps a tenant to its part of what the tenant may do on a node."""
+    """The number of workers on the node. Each enforces an equal share of a tenant's per-node limits."""
     max_parallel_requests: int = 1024
-    """A worker's bound; beyond it 503 SlowDown."""
+    """The maximum number of concurrent requests per worker. Further ones get 503 SlowDown."""
     transfer_memory_bytes: int = 256 * MIB
-    """Of a worker, for bodies in either direction that are larger than `small_body_bytes`."""
+    """A worker's memory budget for request and response bodies larger than `small_body_bytes`."""
     small_body_bytes: int = 64 * KIB
-    """Smaller bodies are not counted: `max_parallel_requests` bounds them."""
+    """The size up to which bodies need no memory reservation. `max_parallel_requests` bounds their total."""
     segment_bytes: int = 1 * MIB
-    """What a transfer of any size holds at a time: a segment that arrives or that the client is to take."""
+    """The size of a segment, the unit in which uploads and downloads of any size are held in memory."""
     max_waiting_transfers: int = 256
-    """In line for memory; further ones are refused."""
+    """The maximum number of transfers waiting for memory. Further ones are rejected."""
     admission_timeout_seconds: float = 5.0
-    """Longer nobody waits for memory; then 503 SlowDown, which clients repeat elsewhere or later."""
+    """The maximum wait for memory. The request then gets 503 SlowDown, and the client retries later or elsewhere."""
     retry_after_seconds: int = 1
     idle_timeout_seconds: float = 60.0
-    """A request body or reply that makes no progress for so long is broken off."""
+    """The time without progress after which a request body or response is aborted."""
     floor_bytes_per_second: int = 1 * KIB
-    """Nor is one kept that is slower than this on average; 0: no floor."""
+    """The minimum average transfer rate, below which a request is aborted. 0 disables the check."""
     floor_grace_seconds: float = 30.0
-    """Over which a sender's average is made."""
+    """The window over which the upload rate is averaged."""
     work_timeout_seconds: float = 600.0
-    """From the last byte of the request to the first of the reply: room for a CopyObject that reads 5 GiB again."""
+    """The timeout between the end of a request and its response. It allows for a CopyObject that rereads 5 GiB."""
     drain_before_reply_bytes: int = 1 * MIB
-    """An unread request body up to this size is read and dropped, so that the connection stays usable."""
+    """The maximum size of an unread body that is drained before responding, so that the connection stays usable."""
     drain_after_reply_bytes: int = 16 * MIB
-    """A longer one is read on for a while after the reply, so that the client sees the reply, then cut off."""
+    """How much of a larger body is drained after responding, so the client sees the response before the close."""
     drain_seconds: float = 5.0
 
     max_header_bytes: int = 16 * KIB
-    """All request header lines together. AWS documents 8 KiB; proxies add their own lines."""
+    """The maximum total size of the request headers. AWS documents 8 KiB, but proxies add headers."""
     max_query_parameters: int = 256
     max_user_metadata_bytes: int = 2 * KIB
     max_xml_bytes: int = 2 * MIB
-    """Largest document of an operation that names no limit of its own (10,000 parts and 1,000 deletes fit)."""
+    """The default size limit for XML request bodies. It fits 10,000 parts or 1,000 deletions."""
     max_put_bytes: int = MAX_PART_BYTES

@@ -1,1 +1,1 @@
-"""Server access logging: requests to a bucket become lines, lines become objects of another bucket."""
+"""Implements server access logging, which records a bucket's requests in log objects in another bucket."""

@@ -1,7 +1,6 @@
-"""`LogDelivery`: makes objects of the lines that have waited long enough, or at once where somebody asks.
+"""Writes buffered access log lines to objects in the target bucket, when they are due or on request.
 
-At least once: whoever dies between storing an object and forgetting its lines leaves them to be delivered again.
-Must not know: how lines came about.
+Delivery is at least once. If a process dies between storing an object and deleting its lines, they are delivered again.
 """
 
 from __future__ import annotations
@@ -27,16 +26,19 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 ROWS_AT_ONCE: Final = 5_000
-"""Of one object: some ten megabytes at the most. The next object follows at once."""
+"""The maximum number of rows in one log object, which limits it to tens of megabytes.
+
+Remaining rows go into another object immediately.
+"""
 LONGEST_WAIT_SECONDS: Final = 7 * 86_400.0
 """How long lines stay in the database while their target cannot store them."""
 
 PutLog = Callable[[BucketRecord, str, bytes], Awaitable[None]]
-"""Stores a log object through the steps of PutObject."""
+"""A function that stores a log object in the same way as PutObject."""
 
 
 class TargetRefusesError(Exception):
-    """The target bucket is not there, or lets no logs of any of the sources in."""
+    """The target bucket does not exist or does not accept logs from any of the sources."""
 
 
 class LogDelivery:
@@ -50,7 +52,7 @@ class LogDelivery:
         return bool(await self._rows.due(limit=1))
 
     async def deliver_due(self) -> None:
-        """All that has waited long enough."""
+        """Deliver the lines of all destinations whose roll time has passed."""
         while places := await self._rows.due(limit=ROWS_AT_ONCE):
             for destination in places:
                 try:
@@ -63,10 +65,10 @@ class LogDelivery:
                     logger.warning(message, extra={"bucket": destination.target_bucket, "reason": str(error)})
 
     async def deliver(self, destination: Destination, *, even_for: Source | None = None) -> str | None:
-        """The key of the last object made; None where nothing waited.
+        """Deliver a destination's pending lines. Return the key of the last object created, or None if there was none.
 
-        `even_for`: a source for which an empty object is made then, and which itself must be let in, whoever else is.
-        Raises `TargetRefusesError`, and what storing does.
+        If `even_for` is given, the target must accept logs from that particular source, and an empty object is created
+        when no lines are pending. Raises `TargetRefusesError` or any error from storing the object.
         """
         key = None
         if even_for is not None and not (await self._look_at_target(destination, {even_for}))[1]:
@@ -90,13 +92,20 @@ class LogDelivery:
         return key
 
     async def forget(self, target_bucket: str) -> None:
-        """Must follow the deletion of a bucket: another one of its name is not to receive what was meant for it."""
+        """Discard the lines pending for a target bucket.
+
+        Call this after deleting a bucket, so that a new bucket with the same name does not receive them.
+        """
         await self._rows.forget(target_bucket)
 
     async def _look_at_target(
         self, destination: Destination, sources: Iterable[Source]
     ) -> tuple[BucketRecord | None, set[Source]]:
-        """The target bucket, if it is here and its logs could be deleted, and whose logs its policy lets in."""
+        """Return the target bucket and the sources from which it accepts logs.
+
+        The bucket is None if it does not exist in this region, or if the logs would have invalid keys and so could not
+        be deleted.
+        """
         target = await self._directory.bucket(destination.target_bucket)
         if target is None or target.region != self._region or not allows_keys(destination):
             return None, set()
@@ -105,7 +114,7 @@ class LogDelivery:
         return target, {source for source in allowed if source.owner == owner or await self._chose(source, target)}
 
     async def _chose(self, source: Source, target: BucketRecord) -> bool:
-        """Return whether the source's owner chose this very bucket of another tenant, and not a former namesake."""
+        """Return whether the source's owner chose this bucket of another tenant, not an earlier one with its name."""
         bucket = await self._directory.bucket(source.bucket)
         if bucket is None or bucket.tenant_name != source.owner:
             return False
@@ -120,7 +129,7 @@ class LogDelivery:
 
 
 def _unique(now: datetime) -> str:
-    """Begins with the microsecond, so that logs delivered in one second are listed in their order."""
+    """Return a unique key suffix. It starts with the microsecond, so logs from the same second sort in order."""
     return f"{now.microsecond:05X}{os.urandom(6).hex().upper()}"[:UNIQUE_CHARACTERS]
 
 

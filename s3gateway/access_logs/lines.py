@@ -1,8 +1,8 @@
-"""What the log says of a request: S3's server access log format, and Ceph's shorter one for changes. Pure.
+"""Formats requests in S3's server access log format and in Ceph's shorter journal format for changes.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/LogFormat.html and
-https://docs.ceph.com/en/latest/radosgw/bucket_logging/. What is not known is a dash. Secrets of presigned URLs are
-left out. Must not know: where the line goes.
+Unknown fields are written as a dash, and the secrets of presigned URLs are redacted. The formats are described at
+https://docs.aws.amazon.com/AmazonS3/latest/userguide/LogFormat.html and
+https://docs.ceph.com/en/latest/radosgw/bucket_logging/.
 """
 
 from __future__ import annotations
@@ -56,14 +56,14 @@ _OF_CHANGES: Final = {
     "PutObjectLegalHold": "PUT.LEGAL_HOLD",
     "PutObjectRetention": "PUT.RETENTION",
 }
-"""What the shorter format is about, by the names that Ceph gives it."""
+"""The operations that the journal format records, mapped to Ceph's names for them."""
 
 _SECRETS: Final = re.compile(
     r"(?i)(?<=[?&])(x-amz-signature|x-amz-security-token|signature|x-amz-[a-z-]*customer-key(?:-md5)?)=[^&]*"
 )
-"""Some clients presign the keys of SSE-C into URLs."""
+"""Matches the query parameters to redact. They include SSE-C keys, which some clients put in presigned URLs."""
 _SECRETS_BYTES: Final = 4096
-"""Of a request's query, so much is logged."""
+"""The maximum length of the logged query string."""
 _WORD_BORDER: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])")
 _UNSAFE: Final = re.compile(r'[\x00-\x1f\x7f"\\]')
 
@@ -78,7 +78,7 @@ class SubrequestKind(enum.StrEnum):
 
 
 class Subrequest(NamedTuple):
-    """A read or write of an object that the address of the request does not name."""
+    """A read or write of an object that the request's URL does not name."""
 
     kind: SubrequestKind
     key: str
@@ -91,7 +91,7 @@ class Subrequest(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LoggedRequest:
-    """One request as it was answered. Sizes in bytes, times in milliseconds."""
+    """The logged details of a request and its response. Sizes are in bytes and durations in milliseconds."""
 
     bucket: BucketRecord
     moment: datetime
@@ -109,17 +109,17 @@ class LoggedRequest:
     total_milliseconds: int = 0
     first_byte_milliseconds: int | None = None
     of_website: bool = False
-    """Whether a browser asked, for the bucket's website."""
+    """Whether the request was for the bucket's website."""
     by_acl: bool = False
-    """Whether it was an ACL that allowed it, and nothing else."""
+    """Whether the request was allowed only by an ACL."""
     deleted: Sequence[tuple[str, str | None]] = ()
     """The keys and versions that DeleteObjects or RenameObject removed."""
     copied: CopiedObject | None = None
-    """Set where the bucket is the source of a copy: what was read of it."""
+    """The object that was read, if the bucket is the source of a copy."""
     name: str = ""
-    """Replaces the name of `operation`."""
+    """The name to log instead of the name of `operation`."""
     subrequests: Sequence[Subrequest] = ()
-    """If there are any, only they are logged. The request itself gets its line when it ends."""
+    """The subrequests to log instead of the request, which gets its own line when it ends."""
 
     @property
     def line_count(self) -> int:
@@ -131,7 +131,7 @@ def is_change(operation: Operation | None) -> bool:
 
 
 def request_lines(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
-    """S3's own format: 26 fields, parted by blanks.
+    """Format a request in S3's log format, which has 26 space-separated fields.
 
     The request has one line, followed by one for each key that it removed. The source of a copy and each subrequest
     have a line of their own.
@@ -178,7 +178,7 @@ def request_lines(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
 
 
 def _who(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
-    """Fields 1 to 6."""
+    """Return fields 1 to 6, from the bucket owner to the request ID."""
     return " ".join(
         (
             logged.bucket.tenant_name,
@@ -192,7 +192,7 @@ def _who(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
 
 
 def _how(logged: LoggedRequest) -> str:
-    """Fields 19 to 26."""
+    """Return fields 19 to 26, from the host ID to the ACL flag."""
     signature_version, authentication = _signature(logged.request)
     return " ".join(
         (
@@ -209,14 +209,15 @@ def _how(logged: LoggedRequest) -> str:
 
 
 def _of_object(status: str, key: str, version_id: str | None, size: int = 0, error_code: str = "") -> str:
-    """Fields 8 to 18 of an object that the address does not name. As at AWS the request itself is described once."""
+    """Return fields 8 to 18 for an object that the URL does not name. As on AWS, request details are not repeated."""
     return f"{_key(key)} - {status} {error_code or DASH} - {_number(size)} - - - - {version_id or DASH}"
 
 
 def change_lines(logged: LoggedRequest, changed: Iterable[tuple[str, str | None]]) -> str:
-    """Ceph's format for changes: 8 fields.
+    """Format a change in Ceph's journal format, which has 8 fields.
 
-    `changed`: the key, and the one that a rename took away; or all keys with their versions of DeleteObjects.
+    `changed` holds the request's key and, for a rename, the old key. For DeleteObjects it holds all deleted keys and
+    versions.
     """
     assert logged.operation is not None
     name = f"REST.{_OF_CHANGES[logged.operation.name]}"
@@ -261,7 +262,7 @@ def _operation(logged: LoggedRequest) -> str:
 
 
 def _object_size(logged: LoggedRequest, headers: dict[bytes, bytes]) -> int:
-    """Of the whole object, also where only a range of it was sent."""
+    """Return the size of the whole object, even if only a range was sent."""
     name = "" if logged.operation is None else logged.operation.name
     if name in ("GetObject", "HeadObject") and not logged.error_code:
         _, slash, whole = headers.get(b"content-range", b"").partition(b"/")
@@ -274,7 +275,7 @@ def _object_size(logged: LoggedRequest, headers: dict[bytes, bytes]) -> int:
 
 
 def _signature(request: S3Request) -> tuple[str, str]:
-    """Version of the signature, and where it was."""
+    """Return the signature version and the authentication type (header or query string)."""
     given = request.headers.get(b"authorization")
     if given is not None:
         return ("SigV4" if given.startswith(b"AWS4") else "SigV2"), "AuthHeader"
@@ -308,7 +309,7 @@ def _number(value: int) -> str:
 
 
 def _quoted(text: str | None) -> str:
-    """Between quotes; what would end them or the line is left out."""
+    """Quote a field, removing characters that could end the field or the line."""
     return f'"{_UNSAFE.sub("", text)}"' if text else f'"{DASH}"'
 
 

@@ -1,4 +1,4 @@
-"""May logs of a bucket be put into another one? Its policy or its ACL must say so, as on AWS. Pure."""
+"""Checks that a target bucket's policy or ACL permits the delivery of access logs, as AWS requires."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ SERVICE: Final = LOG_SERVICE
 
 
 def may_receive_logs(rules: BucketRules, target_owner: str, destination: Destination, source: Source) -> bool:
-    """Whether the target allows the logging service to put objects there on behalf of the source.
+    """Return whether the target allows the logging service to put objects on behalf of the source.
 
-    Policies name the keys as `prefix*`, on Ceph also as the bare prefix. An ACL that lets the group of log delivery
-    write does so for the buckets of the same owner.
+    A policy may name the keys as `prefix*` or, as on Ceph, by the bare prefix. An ACL that grants write access to the
+    log delivery group applies only to source buckets with the same owner.
     """
     values = {
         "aws:sourcearn": (ARN_PREFIX + source.bucket,),

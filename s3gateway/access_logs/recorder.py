@@ -1,7 +1,7 @@
-"""`AccessLogs`: takes down the requests of this process to buckets that are logged. One per worker.
+"""Records a worker's requests to buckets that have access logging enabled.
 
-Requests are gathered for a fraction of a second and written in one statement, after they were answered. Where a bucket
-keeps a journal its changes are written before their requests are answered. Must not know: how lines are delivered.
+Completed requests are buffered for a fraction of a second and written in one statement. If a bucket logs in journal
+mode, each change is written before its response is sent.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ logger = logging.getLogger(__name__)
 
 GATHER_SECONDS: Final = 0.2
 WAITING_LIMIT: Final = 5_000
-"""Lines of one process that wait to be written: some ten megabytes. What comes beyond is not logged but counted."""
+"""The maximum number of lines buffered per process, which take tens of megabytes. Excess lines are counted as lost."""
 
 
 class Rows(Protocol):
@@ -52,7 +52,7 @@ class Rows(Protocol):
 
 
 async def rule_of(directory: Directory, bucket: BucketRecord) -> LoggingRule | None:
-    """None: nothing is logged. Raises what the directory raises."""
+    """Return the bucket's logging rule, or None if it has no usable one. Directory errors propagate."""
     text = await directory.document(bucket, DocumentKind.LOGGING)
     try:
         rule = None if text is None else read_rule(text)
@@ -67,7 +67,7 @@ async def rule_of(directory: Directory, bucket: BucketRecord) -> LoggingRule | N
 
 @lru_cache(maxsize=256)
 def _report_unfit_prefix(bucket: str, prefix: str) -> None:
-    """Once, and not for each request. PutBucketLogging refuses such a prefix today."""
+    """Log an unusable prefix once rather than for every request. PutBucketLogging now rejects such prefixes."""
     logger.error(
         "Bucket is not logged: the keys of its logs would be too long or reserved. Set a shorter TargetPrefix",
         extra={"bucket": bucket, "prefix_bytes": len(prefix.encode())},
@@ -75,7 +75,10 @@ def _report_unfit_prefix(bucket: str, prefix: str) -> None:
 
 
 class AccessLogs:
-    """Belongs to the loop it is used on. `close` it before the rows and the directory that it was given."""
+    """A worker's access log buffer.
+
+    Use it from a single event loop, and close it before closing its row store and directory.
+    """
 
     def __init__(
         self,
@@ -86,7 +89,7 @@ class AccessLogs:
         *,
         roll_seconds: int,
     ) -> None:
-        """`roll_seconds`: how long lines wait for others where the bucket does not say."""
+        """Create the recorder. `roll_seconds` is how long lines accumulate if the bucket's rule does not set a time."""
         self._rows = rows
         self._directory = directory
         self.delivery = delivery
@@ -97,7 +100,10 @@ class AccessLogs:
         self._writing: asyncio.Task[None] | None = None
 
     def note(self, context: RequestContext, outcome: Outcome, received_bytes: int) -> None:
-        """After every reply; costs nothing where neither the bucket nor the source of a copy has a rule."""
+        """Buffer a completed request.
+
+        This returns early unless the bucket has a logging rule or the request is a copy.
+        """
         bucket = context.bucket
         if bucket is None:  # refused before it was looked up: by its signature, mostly
             bucket = self._directory.cached_bucket(context.bucket_name) if context.bucket_name else None
@@ -160,8 +166,11 @@ class AccessLogs:
             self._writing = asyncio.create_task(self._gather(), name="access-logs")
 
     async def write_change(self, context: RequestContext, response: Response, received_bytes: int) -> None:
-        """Before the reply to a change in a bucket with a journal. Raises S3Error where it cannot be written: the
-        client then does not know whether it was done, as with every 503, and repeats it."""
+        """Record a change before its response is sent, if the bucket logs in journal mode.
+
+        Raises `S3Error` if the record cannot be written. As with any 503, the client does not know the outcome and
+        retries.
+        """
         bucket = context.bucket
         if bucket is None or DocumentKind.LOGGING not in bucket.documents or not is_change(context.operation):
             return
@@ -178,7 +187,7 @@ class AccessLogs:
             raise to_s3_error(error) from error
 
     def _logged(self, bucket: BucketRecord, context: RequestContext, received_bytes: int) -> LoggedRequest:
-        """What is known before there is a reply."""
+        """Build a log record from the details that are known before the response."""
         return LoggedRequest(
             bucket=bucket,
             moment=datetime.now(UTC),
@@ -196,9 +205,9 @@ class AccessLogs:
         )
 
     async def flush(self, bucket: BucketRecord, rule: LoggingRule, *, even_empty: bool) -> str | None:
-        """Delivers what was logged of the bucket until now: the key of the object, None where there was nothing.
+        """Deliver the bucket's pending log lines. Return the log object's key, or None if none was created.
 
-        Raises `TargetRefusesError`, and what storing does.
+        Raises `TargetRefusesError` or any error from storing the object.
         """
         await self._write()
         await asyncio.sleep(2 * GATHER_SECONDS)  # by then the other workers have written theirs
@@ -207,7 +216,7 @@ class AccessLogs:
         return await self.delivery.deliver(destination, even_for=source if even_empty else None)
 
     async def close(self) -> None:
-        """Writes what waits."""
+        """Stop the background task and write the buffered lines."""
         if self._writing is not None:
             self._writing.cancel()
             with suppress(asyncio.CancelledError):
@@ -223,7 +232,7 @@ class AccessLogs:
             self._writing = None
 
     async def _write(self) -> None:
-        """What cannot be written is lost and counted: requests go on without a log."""
+        """Write the buffered lines. On failure they are counted as lost, and requests are not affected."""
         logged, self._waiting = self._waiting, []
         lines, self._waiting_lines = self._waiting_lines, 0
         if not logged:
@@ -238,7 +247,7 @@ class AccessLogs:
             logger.warning("Access log lines lost", extra={"lines": lines, "reason": str(error)})
 
     async def _gathered(self, logged: Sequence[LoggedRequest]) -> list[Lines]:
-        """One for each bucket and destination."""
+        """Format the requests as one batch of lines per bucket and destination."""
         texts: dict[tuple[str, Destination], list[str]] = {}
         firsts: dict[tuple[str, Destination], tuple[LoggingRule, LoggedRequest]] = {}
         for each in logged:

@@ -1,1 +1,1 @@
-"""Which requests are taken in: how many, of whom, with how much memory."""
+"""Admission control, which limits concurrent requests, each tenant's share of them, and their memory."""

@@ -1,11 +1,11 @@
-"""The requests in the air: how many, since when, with how much memory, and which have stalled or lost their client.
+"""Tracks in-flight requests and enforces their concurrency, memory and time limits.
 
-Admission is here: beyond a number of requests none is taken in, no tenant gets all the places, and what is larger than
-a small object waits for its share of the worker's memory, in a line with a bound. Smaller transfers have a line and a
-share of their own, so that large ones never keep them waiting.
+Requests over the worker's limit are rejected, and no tenant can take all slots. A transfer larger than a small object
+waits in a bounded queue for its share of the worker's memory. Smaller transfers have their own queue and budget, so
+large ones never delay them.
 
-One timer for all requests looks once a second, so a request costs no timer of its own. It ends those past their time
-or below the floor rate and, once a request has lasted, watches for the client's leaving. Must not know: S3, replies.
+One timer sweeps all requests every second, which avoids a timer per request. It cancels requests that have timed out or
+are below the minimum transfer rate, and starts watching long-running requests for client disconnects.
 """
 
 from __future__ import annotations
@@ -25,35 +25,35 @@ from s3gateway.admission.tenant_share import Tenants, Traffic
 from s3gateway.http.stream import RequestStream
 
 SWEEP_SECONDS = 1.0
-"""How late a stalled or abandoned request may be noticed."""
+"""The interval between sweeps, and thus the maximum delay in noticing a stalled or abandoned request."""
 SMALL_SHARE = 8
-"""One part in so many of the memory is for transfers of at most a segment."""
+"""Transfers of at most one segment have 1/`SMALL_SHARE` of the memory reserved for them."""
 
 
 @dataclass(frozen=True, slots=True)
 class FlightLimits:
-    """The bounds of one worker's requests."""
+    """The limits on one worker's requests."""
 
     requests: int = 1024
     workers: int = 1
-    """Of the node."""
+    """The number of workers on the node."""
     memory_bytes: int = 256 << 20
-    """For the bodies of all requests together, in either direction; what lives in a metadata row is not counted."""
+    """The memory budget for all request and response bodies. Data stored inline in a metadata row is not counted."""
     segment_bytes: int = 1 << 20
     waiting: int = 256
-    """Requests in each line for memory."""
+    """The maximum number of requests in each queue for memory."""
     wait_seconds: float = 5.0
     idle_seconds: float = 60.0
-    """Nothing came and nothing was taken although it was the client's turn."""
+    """How long to wait for a client that neither sends nor reads data."""
     work_seconds: float = 600.0
     floor_bytes_per_second: int = 1024
-    """What a client must send or take on average; 0: as slowly as it likes."""
+    """The minimum average rate at which a client must send or read data. 0 disables the check."""
     grace_seconds: float = 30.0
-    """Over which a sender's average is made, counting only the time that it is waited for."""
+    """The window over which the upload rate is averaged, counting only time spent waiting for the client."""
 
 
 class Ending(enum.Enum):
-    """Why the sweep cancelled a request."""
+    """The reason why the sweep cancelled a request."""
 
     CLIENT_STALLED = "stalled client: nothing sent or read before the timeout"
     CLIENT_SLOW = "slow client: below the minimum transfer rate"
@@ -66,7 +66,7 @@ _ENDED = {ending: metrics.S3_ENDED.labels(ending.name.lower()) for ending in End
 
 
 class Flight:
-    """One request being worked on. `touch` is called at each piece received or sent."""
+    """An in-flight request. `touch` extends its deadline each time data is received or sent."""
 
     __slots__ = (
         "_home", "_limits", "_window", "ending", "expires_at", "held", "landing", "sending", "stream", "task",
@@ -78,23 +78,23 @@ class Flight:
         self._home = home
         self._limits = home.limits
         self.held: list[tuple[ByteBudget, int]] | None = None
-        """Memory lent to it, and by whom."""
+        """The request's memory reservations, as (budget, bytes) pairs."""
         self._window = (0.0, 0)
         self.expires_at = monotonic() + home.limits.work_seconds
         self.stream: RequestStream | None = None
         self.sending = False
-        """Whether a piece of the reply is waiting for the client to take it."""
+        """Whether response data is waiting for the client to read it."""
         self.landing = False
-        """Whether the last piece of the reply is on its way: nothing is left to end."""
+        """Whether the last piece of the response is being sent, so that a disconnect no longer cancels the request."""
         self.traffic: Traffic | None = None
-        """Of its tenant, once it is known whose it is."""
+        """The tenant's traffic state, once the tenant is known."""
         self.turned_away = False
-        """Whether it is only there to be told to slow down."""
+        """Whether the request occupies no slot, for example because it is being rejected with SlowDown."""
         self.watcher: asyncio.Task[None] | None = None
         self.ending: Ending | None = None
 
     def carry(self, stream: RequestStream) -> None:
-        """`stream` is the request's; until it is finished the client has to keep sending."""
+        """Attach the request's body stream. The idle timeout applies until the stream is finished."""
         self.stream = stream
         if not stream.finished:
             self.touch()
@@ -106,8 +106,11 @@ class Flight:
         self.expires_at = monotonic() + (limits.idle_seconds if receiving or self.sending else limits.work_seconds)
 
     def send_begins(self, size: int) -> None:
-        """A piece of the reply is given to the client. A large one may take as long as the floor rate allows; that
-        nothing of it moves at all is for the server to notice, who sees the socket."""
+        """Set the deadline for sending `size` bytes of the response.
+
+        A large piece may take as long as the minimum rate allows. The HTTP server, which sees the socket, detects a
+        complete stall.
+        """
         self.sending = True
         limits = self._limits
         self.expires_at = monotonic() + limits.idle_seconds
@@ -115,30 +118,30 @@ class Flight:
             self.expires_at += size / limits.floor_bytes_per_second
 
     def belongs_to(self, tenant_id: int, name: str, rates: Rates | None) -> None:
-        """Must follow as soon as the tenant is known. Raises `Overloaded` where it has too much in the air already."""
+        """Apply a tenant's limits as soon as the tenant is known. Raises `Overloaded` if it is over a limit."""
         self._home.admit(self, tenant_id, name, rates)
         if self.traffic is not None and self.traffic.upload is not None and self.stream is not None:
             self.stream.pace = self.receive_slowly
 
     def set_aside(self) -> None:
-        """Takes no place from now on, of the worker's or its tenant's: watches have a bound of their own."""
+        """Release the request's worker and tenant slots. This is for watches, which have their own limit."""
         self._home.turn_away(self)
         if self.traffic is not None:
             self.traffic.in_air -= 1
             self.traffic = None
 
     async def receive_slowly(self, size: int) -> None:
-        """Waits until the tenant may send more than these bytes."""
+        """Charge `size` received bytes to the tenant's upload limit, and wait until it may send more."""
         if self.traffic is not None and self.traffic.upload is not None:
             await self._pause(self.traffic.upload, size)
 
     async def send_slowly(self, size: int) -> None:
-        """Waits until the tenant may be sent these bytes."""
+        """Wait until the tenant's download limit allows `size` bytes to be sent."""
         if self.traffic is not None and self.traffic.download is not None:
             await self._pause(self.traffic.download, size)
 
     async def _pause(self, bucket: TokenBucket, size: int) -> None:
-        """In steps, each of them a sign of life."""
+        """Wait for the token bucket in short steps, extending the request's deadline after each."""
         seconds = bucket.take(size, monotonic())
         while seconds > 0:
             await asyncio.sleep(min(seconds, SWEEP_SECONDS))
@@ -146,11 +149,11 @@ class Flight:
             self.touch()
 
     async def hold(self, count: int) -> None:
-        """Takes so much of the worker's memory until the request is over. Raises `Overloaded`."""
+        """Reserve `count` bytes of the worker's memory until the request ends. Raises `Overloaded`."""
         await self._home.lend(self, count)
 
     def below_floor(self) -> bool:
-        """Called by each sweep: whether the client, whenever it was waited for, sent less than the floor rate."""
+        """Return whether the client sent below the minimum rate while the server waited for it. Call once per sweep."""
         stream, limits = self.stream, self._limits
         if stream is None or not stream.waiting or stream.finished or not limits.floor_bytes_per_second:
             return False
@@ -168,7 +171,7 @@ class Flight:
 
 
 class Flights:
-    """All flights of a worker."""
+    """The in-flight requests of a worker."""
 
     def __init__(self, limits: FlightLimits) -> None:
         self.limits = limits
@@ -201,15 +204,15 @@ class Flights:
 
     @property
     def _free(self) -> int:
-        """Who is only told to slow down takes no place: else a flood would keep the house full by being refused."""
+        """The number of free slots. Rejected requests take none, or a flood of them would keep the worker full."""
         return self.limits.requests - len(self._flights) + self._turned_away
 
     def report_to(self, on_sweep: Callable[[int], None]) -> None:
-        """`on_sweep` is told the number in the air once a second, and 0 when the last has landed."""
+        """Register a callback that receives the in-flight count every second, and 0 after the last request ends."""
         self._on_sweep = on_sweep
 
     def enter(self) -> Flight:
-        """Must be called in the request's own task."""
+        """Register a new request. This must be called in the request's own task."""
         task = asyncio.current_task()
         assert task is not None, "requests run in tasks"
         loop = self._loop
@@ -221,7 +224,7 @@ class Flights:
         return flight
 
     def loose(self) -> Flight:
-        """One that takes no place and is not watched."""
+        """Return a flight that occupies no slot and is not checked by the sweep."""
         task = asyncio.current_task()
         assert task is not None, "requests run in tasks"
         return Flight(task, self)
@@ -252,7 +255,7 @@ class Flights:
         flight.stream = None  # which refers to it: both would stay until garbage is collected
 
     async def lend(self, flight: Flight, count: int) -> None:
-        """Raises `Overloaded` where the line is too long or moves too slowly."""
+        """Reserve memory for a request. Raises `Overloaded` if the queue is full or the wait times out."""
         budget = self._small if count <= self.limits.segment_bytes else self._large
         taken = budget.try_take(count)
         if not taken:

@@ -1,6 +1,6 @@
-"""How much of a worker's memory a request asks for before its body is read or its object is. Pure.
+"""Estimates the memory that a request must reserve before it reads a body or an object.
 
-What is small is not counted: the bound on requests in flight bounds it. Must not know: who lends, or waits.
+Small bodies are not counted, because the limit on in-flight requests already bounds their total.
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ from s3gateway.routing.spec import BodyKind
 from s3gateway.settings import KIB, GatewaySettings
 
 READ_AHEAD_BYTES: Final = 256 * KIB
-"""What the listener has read of a body before anybody asks for more."""
+"""The amount of a request body that the listener reads ahead of the application."""
 DOCUMENT_COPIES: Final = 4
-"""A document is kept whole, and a tree is made of it."""
+"""The memory needed for a document, as a multiple of its size. It is buffered whole and parsed into a tree."""
 
 
 def memory_of_body(request: S3Request, kind: BodyKind, settings: GatewaySettings) -> int:
-    """For a request that has a body: an object, a part, a form or a document; 0 for a small one."""
+    """Return the bytes to reserve for a request body (an object, part, form or document), or 0 if it is small."""
     if kind is BodyKind.NONE:
         return 0
     text = request.headers.get(b"content-length")
@@ -33,7 +33,7 @@ def memory_of_body(request: S3Request, kind: BodyKind, settings: GatewaySettings
 
 
 def memory_of_stream(length: int | None, settings: GatewaySettings) -> int:
-    """For the body of an object or a part; None: its length is unknown."""
+    """Return the bytes to reserve for an uploaded object or part. `length` is None if it is unknown."""
     most = settings.segment_bytes + READ_AHEAD_BYTES
     if length is None:
         return most
@@ -41,13 +41,13 @@ def memory_of_stream(length: int | None, settings: GatewaySettings) -> int:
 
 
 def memory_of_copy(wanted: int, settings: GatewaySettings) -> int:
-    """For bytes of an object that are read and written again."""
+    """Return the bytes to reserve for copying `wanted` bytes of an object."""
     return min(wanted, settings.segment_bytes * 3)
 
 
 def memory_of_reply(size: int, wanted: int, settings: GatewaySettings) -> int:
-    """For `wanted` bytes of an object of `size` bytes in shards: the segment the client is taking, and the next one.
+    """Return the bytes to reserve for sending `wanted` bytes of a sharded object of `size` bytes.
 
-    A segment is decrypted whole, however little of it is wanted.
+    This covers the segment being sent and the next one. A segment is always decrypted whole, even for a small range.
     """
     return min(size, settings.segment_bytes * (1 if wanted <= settings.segment_bytes else 2))

@@ -1,8 +1,8 @@
-"""What each tenant has in the air of a worker, and how much more it may: its own limits, and its share of a full house.
+"""Enforces each tenant's rate limits and its fair share of a worker's request slots.
 
-A tenant may have seven requests for each place that is still free. So one alone fills seven eighths, two that want all
-get nearly half each, and there is always a place for who comes next; nobody has to know who else is there. (Choudhury
-and Hahne call this dynamic thresholds, for the buffers of switches.) Must not know: S3, replies.
+A tenant may have seven requests in flight for each free slot. One tenant alone can therefore fill seven eighths of the
+slots, two busy tenants get nearly half each, and a slot remains for the next tenant. The rule needs no knowledge of the
+other tenants. Choudhury and Hahne describe it for switch buffers as "dynamic thresholds".
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ FOR_EACH_FREE: Final = 7
 
 
 class Traffic:
-    """Of one tenant."""
+    """One tenant's in-flight count and rate limiters in a worker."""
 
     __slots__ = ("download", "in_air", "parallel", "rates", "requests", "silent_sweeps", "upload")
 
@@ -29,7 +29,7 @@ class Traffic:
         self.limit(None, 1)
 
     def limit(self, rates: Rates | None, workers: int) -> None:
-        """Each of the node's workers gives its part."""
+        """Apply the tenant's limits, divided evenly among the node's workers."""
         self.rates = rates
         self.parallel: int | None = None
         self.requests = self.upload = self.download = None
@@ -50,14 +50,18 @@ class Traffic:
 
 
 class Tenants:
-    """Of one worker."""
+    """The traffic state of the tenants that are active in one worker."""
 
     def __init__(self, workers: int) -> None:
         self._workers = workers
         self._traffic: dict[int, Traffic] = {}
 
     def admit(self, tenant_id: int, name: str, rates: Rates | None, free: int) -> Traffic:
-        """`free`: places before the request took one. Raises `Overloaded`. `in_air` is the caller's to lower."""
+        """Admit a tenant's request, or raise `Overloaded`.
+
+        `free` is the number of free slots before this request took one. The caller must decrement `in_air` when the
+        request ends.
+        """
         traffic = self._traffic.get(tenant_id)
         if traffic is None:
             traffic = self._traffic[tenant_id] = Traffic()
@@ -74,7 +78,7 @@ class Tenants:
         return traffic
 
     def sweep(self) -> None:
-        """Called once a second, at the most: forgets who was silent until all that it could save up is there again."""
+        """Remove tenants that have been idle long enough to regain their full burst. Call at most once a second."""
         gone = []
         for tenant_id, traffic in self._traffic.items():
             traffic.silent_sweeps += not traffic.in_air

@@ -1,4 +1,4 @@
-"""Reads a body that is needed whole before anything else, as IAM and S3 Vectors need it to verify the signature."""
+"""Buffers a whole request body, which IAM and S3 Vectors need before they can verify the signature."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from s3gateway.http.stream import RequestStream
 async def read_whole(
     stream: RequestStream, flight: Flight, *, most_bytes: int, free_bytes: int, step_bytes: int, weight: int = 1
 ) -> bytes:
-    """Up to `free_bytes` take none of the worker's memory; then it is taken by steps, `weight` bytes for each.
+    """Read the whole body, reserving worker memory as it arrives.
 
-    Raises `S3Error` for more than `most_bytes`, and `Overloaded`.
+    The first `free_bytes` need no reservation. Each further `step_bytes` reserves `weight` times that amount. Raises
+    `S3Error` if the body exceeds `most_bytes`, or `Overloaded`.
     """
     body = bytearray()
     held = 0

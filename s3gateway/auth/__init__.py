@@ -1,1 +1,1 @@
-"""Who asks: Signature Version 4 in its header, query and chunk forms."""
+"""Authenticates requests by their AWS signatures in headers, query strings, upload forms and body chunks."""

@@ -1,6 +1,6 @@
-"""Whose request is it? From a request to a principal (or anonymous) and to how its body is vouched for.
+"""Determines a request's principal, if any, and how its body is to be verified.
 
-The order of checks is AWS's: form, scope, key, clock, signature. Must not know: what the principal may do.
+The checks run in the same order as on AWS: syntax, credential scope, access key, time and signature.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ from s3gateway.http.request import S3Request, Signature
 from s3gateway.settings import GatewaySettings
 
 FALLBACK_REGION = "us-east-1"
-"""What SDKs sign for when they were told no region: accepted everywhere."""
+"""The region that SDKs sign for when none is configured. Every region accepts it."""
 
 CALL_EXPIRES = "900"
-"""STS's, for presigned calls that do not say how long they hold: those of Go's SDK."""
+"""STS's default lifetime in seconds for presigned calls without `X-Amz-Expires`, such as those from the Go SDK."""
 
 IN_HEADER, IN_QUERY, IN_FORM = "REST-HEADER", "REST-QUERY-STRING", "POST"
 """The values of the condition key `s3:authType`."""
@@ -44,7 +44,11 @@ _DATE = re.compile(r"[0-9]{8}", re.ASCII)
 
 
 async def find_credential(directory: Directory, access_key: str, token: str, now_seconds: float) -> Credential:
-    """As it is now. `token`: of a temporary credential, "" for a lasting one. Raises S3Error where it does not hold."""
+    """Return the current credential for an access key.
+
+    `token` is the session token, or "" for a long-term credential. Raises `S3Error` if the credential is unknown,
+    invalid or expired.
+    """
     try:
         credential = await (directory.session(access_key, token) if token else directory.credential(access_key))
     except InvalidToken:
@@ -58,7 +62,7 @@ async def find_credential(directory: Directory, access_key: str, token: str, now
 
 
 class Authenticator:
-    """Verifies requests against the directory's credentials. One per worker; keeps derived signing keys, bounded."""
+    """Verifies requests against the directory's credentials. Each worker has one, with a bounded signing key cache."""
 
     def __init__(self, directory: Directory, settings: GatewaySettings) -> None:
         self._directory = directory
@@ -69,9 +73,10 @@ class Authenticator:
     async def authenticate(
         self, request: S3Request, now_seconds: float, virtual_bucket: str = ""
     ) -> tuple[Principal | None, PayloadAuthentication]:
-        """`now_seconds` since 1970; `virtual_bucket` is the bucket that the Host header names, else "".
+        """Return the request's principal (None if anonymous) and how to verify its body.
 
-        None: anonymous. Raises S3Error for anything that claims more than it can show.
+        `now_seconds` is Unix time. `virtual_bucket` is the bucket named by the Host header, or "". Raises `S3Error` if
+        authentication fails.
         """
         authorization = request.headers.get(b"authorization")
         presigned = bool(request.raw_query) and is_presigned(request)
@@ -110,7 +115,10 @@ class Authenticator:
     async def authenticate_call(
         self, request: S3Request, now_seconds: float, service: str, payload_hash: bytes
     ) -> Principal | None:
-        """For `service` instead of S3. `payload_hash`: of the body, which was read already. None: nobody signed it."""
+        """Return the principal of a call to a `service` other than S3, or None if it is unsigned.
+
+        `payload_hash` is the hash of the body, which the caller has already read.
+        """
         authorization = request.headers.get(b"authorization")
         if authorization is None and not is_presigned(request):
             return None
@@ -130,7 +138,7 @@ class Authenticator:
     async def _authenticate_v2(
         self, request: S3Request, now_seconds: float, virtual_bucket: str
     ) -> tuple[Principal, PayloadAuthentication]:
-        """A presigned URL of Signature Version 2. Its body is vouched for only by what the headers declare of it."""
+        """Authenticate a Signature Version 2 presigned URL. Only digests declared in the headers protect its body."""
         claim = parse_presigned_v2(request)
         credential = await find_credential(self._directory, claim.access_key, request.security_token, now_seconds)
         if now_seconds > claim.moment:
@@ -155,9 +163,9 @@ class Authenticator:
         return credential.principal, _unsigned_payload(request)
 
     async def authenticate_form(self, fields: Mapping[str, str], now_seconds: float) -> Principal | None:
-        """Who signed the policy of an upload form; whether it still holds is for the policy to say. None: nobody.
+        """Return the principal that signed an upload form's policy, or None if the form is unsigned.
 
-        `fields`: by lower-case name.
+        `fields` is keyed by lowercase name. The policy's expiration and conditions are checked separately.
         """
         claim = parse_form_claim(fields)
         if claim is None:
@@ -174,7 +182,7 @@ class Authenticator:
         return credential.principal
 
     def _signing_key(self, credential: Credential, claim: Claim) -> bytes:
-        """The day's key. Kept with the secret it was made from, so that a rotated secret is never served by it."""
+        """Return the daily signing key. It is cached with its secret, so rotating the secret invalidates it."""
         scope = claim.scope
         name = (scope.access_key, scope.date, scope.region, scope.service)
         kept = self._keys.get(name)
@@ -291,7 +299,7 @@ def _plain_payload(declared: bytes) -> PayloadAuthentication:
 
 
 def _unsigned_payload(request: S3Request) -> PayloadAuthentication:
-    """Nobody signed the body, but what was declared of it must still hold; signed chunks need a signer."""
+    """Return how to verify an unsigned body. A declared hash must still match, and signed chunks are rejected."""
     declared = request.headers.get(b"x-amz-content-sha256", b"").strip()
     if not declared:
         return UNSIGNED

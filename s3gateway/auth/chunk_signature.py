@@ -1,7 +1,7 @@
-"""Rolling signatures of aws-chunked bodies: each chunk's signature covers the one before it. Pure.
+"""Verifies the chained signatures of aws-chunked bodies, in which each signature covers the previous one.
 
-Source: "Signature calculations for the authorization header: transferring payload in multiple chunks" and its page
-on trailing headers, AWS S3 API reference. Must not know: framing (see `s3gateway/body/aws_chunked.py`).
+See "Signature calculations for the authorization header: transferring payload in multiple chunks" and the page on
+trailing headers in the AWS S3 API reference. The framing is parsed in `s3gateway/body/aws_chunked.py`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,11 @@ class ChunkSigner:
     __slots__ = ("_chunk_prefix", "_key", "_trailer_prefix", "previous")
 
     def __init__(self, signing_key: bytes, amz_date: str, scope: str, seed_signature: str) -> None:
-        """`scope` is `20130524/us-east-1/s3/aws4_request`; `amz_date` as signed, e.g. `20130524T000000Z`."""
+        """Start the chain from the request's signature.
+
+        `scope` has the form `20130524/us-east-1/s3/aws4_request`, and `amz_date` is the signed timestamp, such as
+        `20130524T000000Z`.
+        """
         tail = f"\n{amz_date}\n{scope}\n".encode()
         self._key = signing_key
         self._chunk_prefix = b"AWS4-HMAC-SHA256-PAYLOAD" + tail
@@ -29,12 +33,19 @@ class ChunkSigner:
         self.previous = seed_signature.encode()
 
     def verify_chunk(self, sha256_hex: str, signature: bytes) -> bool:
-        """`sha256_hex` is of the chunk's plain data; the empty last chunk has one too. Rolls on only if it holds."""
+        """Return whether a chunk's signature is valid, and advance the chain if so.
+
+        `sha256_hex` is the hash of the chunk's data without framing. The empty final chunk is signed too.
+        """
         text = b"%s%s\n%s\n%s" % (self._chunk_prefix, self.previous, _EMPTY_SHA256, sha256_hex.encode())
         return self._advance(text, signature)
 
     def verify_trailer(self, canonical_trailer: bytes, signature: bytes) -> bool:
-        """`canonical_trailer`: each trailing header as `name:value\\n`, lower-case name, trimmed value, wire order."""
+        """Return whether the trailer's signature is valid.
+
+        `canonical_trailer` has each trailing header as `name:value\\n`, in wire order, with a lowercase name and a
+        trimmed value.
+        """
         text = b"%s%s\n%s" % (
             self._trailer_prefix,
             self.previous,

@@ -1,7 +1,7 @@
-"""The parts that both forms of a signature share: scope, signed headers, dates; parsed once and remembered. Pure.
+"""Parses the credential scope, signed header list and dates, which header and query signatures share.
 
-Clients repeat the same scope and header list for hours and the same date for a second, so small bounded memos make
-their parsing free. Must not know: keys, the clock.
+Clients repeat the same scope and header list for hours, and the same date for a second, so small bounded caches avoid
+nearly all parsing.
 """
 
 from __future__ import annotations
@@ -50,14 +50,14 @@ def _parse_amz_date(text: str) -> float | None:
 
 
 credential_scope: Memo[bytes, CredentialScope | None] = Memo(_parse_scope)
-"""`credential_scope[raw]`: the parsed scope, or None where it is malformed."""
+"""Maps a raw credential to its parsed scope, or to None if it is malformed."""
 signed_headers: Memo[bytes, SignedHeaders | None] = Memo(_parse_signed_headers)
 amz_date_seconds: Memo[str, float | None] = Memo(_parse_amz_date)
-"""`20130524T000000Z` as seconds since 1970, or None where it is not of that form."""
+"""Maps a timestamp such as `20130524T000000Z` to Unix seconds, or to None if it is malformed."""
 
 
 def http_date_to_amz(text: str) -> str | None:
-    """A `Date` header in the basic ISO form that is signed; None if it is no date."""
+    """Convert a `Date` header to the ISO 8601 basic format used for signing, or return None if it is invalid."""
     if _AMZ_DATE.fullmatch(text):
         return text
     try:
@@ -70,9 +70,9 @@ def http_date_to_amz(text: str) -> str | None:
 
 
 def require_signed(names: Iterable[bytes], signed: SignedHeaders) -> None:
-    """Host and every x-amz-* header sent must be signed; nothing else needs to be.
+    """Raise AccessDenied unless Host and all x-amz-* headers in the request are signed.
 
-    The payload hash may be left out: it is part of what is signed in any case.
+    The payload hash header is exempt, because the signature always covers its value.
     """
     known = signed.known
     missing = [

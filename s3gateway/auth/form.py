@@ -1,7 +1,4 @@
-"""The signature of an upload form: it covers the policy alone, in Version 4 or 2. Pure.
-
-Must not know: keys, the clock, what the policy says.
-"""
+"""Parses and verifies the Version 4 or Version 2 signature of an upload form, which covers only the policy."""
 
 from __future__ import annotations
 
@@ -28,14 +25,17 @@ _NO_HEADERS = SignedHeaders(b"", (), frozenset())
 
 @dataclass(frozen=True, slots=True)
 class FormClaimV2:
-    """As `Claim`, for a form that was signed by Version 2."""
+    """The unverified Signature Version 2 fields of an upload form."""
 
     access_key: str
     signature: str
 
 
 def parse_form_claim(fields: Mapping[str, str]) -> Claim | FormClaimV2 | None:
-    """None for a form that claims nothing. Raises InvalidArgument, naming the field that is missing or wrong."""
+    """Parse a form's signature fields, or return None if it has none.
+
+    Raises InvalidArgument, naming the field that is missing or invalid.
+    """
     version_4 = any(name in fields for name in _VERSION_4)
     if not version_4 and "policy" not in fields and not any(name in fields for name in _VERSION_2):
         return None
@@ -69,7 +69,10 @@ def parse_form_claim(fields: Mapping[str, str]) -> Claim | FormClaimV2 | None:
 
 
 def verify_form(claim: Claim | FormClaimV2, policy: str, key: bytes) -> None:
-    """`key`: the day's key, for Version 2 the secret itself. Raises SignatureDoesNotMatch."""
+    """Verify the signature of a form's policy, or raise SignatureDoesNotMatch.
+
+    `key` is the daily signing key for Version 4 and the secret key for Version 2.
+    """
     if isinstance(claim, Claim):
         access_key, expected = claim.scope.access_key, hmac.digest(key, policy.encode(), "sha256").hex()
     else:

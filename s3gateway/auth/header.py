@@ -1,7 +1,4 @@
-"""The Authorization header: `AWS4-HMAC-SHA256 Credential=..., SignedHeaders=..., Signature=...`. Pure.
-
-Must not know: keys, the clock.
-"""
+"""Parses the header `Authorization: AWS4-HMAC-SHA256 Credential=..., SignedHeaders=..., Signature=...`."""
 
 from __future__ import annotations
 
@@ -19,7 +16,10 @@ _SIGNATURE = re.compile(r"[0-9a-f]{64}")
 
 
 def parse_authorization(request: S3Request, value: bytes) -> Claim:
-    """Raises the errors AWS has for a header that is not SigV4 (also SigV2, by name) or is malformed."""
+    """Parse a SigV4 Authorization header.
+
+    Raises the same errors as AWS if the header is malformed or uses another scheme, including SigV2.
+    """
     algorithm, _, rest = value.partition(b" ")
     if algorithm != _PREFIX:
         raise _wrong_algorithm(algorithm, value)

@@ -1,7 +1,7 @@
-"""`Authorization: AWS key:signature`: Signature Version 2 in the header, for clients that were told to use it. Pure.
+"""Parses the Signature Version 2 header, `Authorization: AWS key:signature`, for clients configured to use it.
 
-Source: "Signing and authenticating REST requests (AWS signature version 2)", AWS S3 developer guide. What is signed is
-the same as in a presigned URL but for the date in the place of its end. Must not know: whose key it is, the clock.
+The string to sign is the same as for a presigned URL, except that the date replaces the expiry time. See "Signing and
+authenticating REST requests (AWS signature version 2)" in the AWS S3 developer guide.
 """
 
 from __future__ import annotations
@@ -17,9 +17,10 @@ SCHEME: Final = b"AWS "
 
 
 def parse_header_v2(request: S3Request, authorization: bytes) -> ClaimV2:
-    """`ClaimV2.moment` is when it was signed.
+    """Parse the header into a claim whose `moment` is the signing time.
 
-    Raises InvalidArgument, AccessDenied, and InvalidRequest for what Version 2 cannot vouch for.
+    Raises InvalidArgument or AccessDenied for malformed input, and InvalidRequest for a subresource that Version 2 does
+    not sign.
     """
     access_key, colon, signature = authorization.removeprefix(SCHEME).strip().decode("latin-1").rpartition(":")
     if not colon or not access_key or not signature:

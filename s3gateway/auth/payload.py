@@ -1,6 +1,6 @@
-"""How a request body is vouched for: what authentication hands on to `s3gateway.body`. Pure.
+"""Describes how a request body must be verified. Authentication passes this information to `s3gateway.body`.
 
-The value of x-amz-content-sha256 says it; the seed of chunk signatures is the request's own signature.
+The x-amz-content-sha256 header selects the method. The request's signature is the seed for chunk signatures.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ EMPTY_SHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855
 
 class PayloadKind(enum.Enum):
     UNSIGNED = "UNSIGNED-PAYLOAD"
-    """Plain bytes nobody vouches for (also anonymous requests and presigned URLs)."""
+    """A plain body without a hash, which is also the default for anonymous requests and presigned URLs."""
     SIGNED = "sha256"
-    """Plain bytes with a SHA-256 in hex; compare at the end, store nothing on mismatch."""
+    """A plain body with a hexadecimal SHA-256. It is compared at the end, and nothing is stored on a mismatch."""
     STREAMING_SIGNED = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"
     STREAMING_SIGNED_TRAILER = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER"
     STREAMING_UNSIGNED_TRAILER = "STREAMING-UNSIGNED-PAYLOAD-TRAILER"
@@ -34,7 +34,11 @@ class PayloadKind(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class PayloadAuthentication:
-    """`sha256_hex` is set for SIGNED; `signer` for the two signed streaming kinds (one use: it rolls on)."""
+    """The method and data for verifying a body.
+
+    `sha256_hex` is set for SIGNED. `signer` is set for the two signed streaming kinds, and can be used only once
+    because it is stateful.
+    """
 
     kind: PayloadKind
     sha256_hex: str = ""

@@ -1,7 +1,6 @@
-"""The policy of an upload form: what its signer allows a browser to send, until when. Pure.
+"""Parses and evaluates POST policies, which restrict what a browser may upload with a form, and until when.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/API/sigv4-HTTPPOSTConstructPolicy.html.
-Must not know: who signed it, the clock.
+See https://docs.aws.amazon.com/AmazonS3/latest/API/sigv4-HTTPPOSTConstructPolicy.html.
 """
 
 from __future__ import annotations
@@ -16,20 +15,20 @@ from typing import Any, Final
 from s3gateway.http.errors import S3Error
 
 _UNCOVERED: Final = frozenset(("awsaccesskeyid", "signature", "x-amz-signature", "policy"))
-"""Fields that need no condition: they are what proves the policy."""
+"""The fields that need no condition because they carry the policy or its signature."""
 _UNCOVERED_PREFIXES: Final = ("x-ignore-", "x-amz-checksum-")
-"""Neither do fields that nobody looks at, and proofs of the file itself."""
+"""The prefixes of other fields that need no condition: ignored fields and the file's checksums."""
 
 
 @dataclass(frozen=True, slots=True)
 class Condition:
     exact: bool
-    """Whether the whole value must be equal; else it must begin so."""
+    """Whether the value must match exactly rather than by prefix."""
     field: str
     value: str
 
     def holds(self, value: str | None) -> bool:
-        """A field that was not sent meets no condition, not even to begin with nothing."""
+        """Return whether a field meets the condition. A missing field never does, even for an empty prefix."""
         if value is None:
             return False
         # `\$` is how AWS writes a dollar sign; SDKs do not escape it.
@@ -47,14 +46,17 @@ class Condition:
 @dataclass(frozen=True, slots=True)
 class PostPolicy:
     expires_at: float
-    """Seconds since 1970."""
+    """The expiration time in Unix seconds."""
     conditions: tuple[Condition, ...]
     least_bytes: int = 0
     most_bytes: int | None = None
-    """Of the file; None: no bound of its own."""
+    """The maximum file size, or None if the policy sets no limit."""
 
     def check(self, fields: Mapping[str, str], now_seconds: float) -> None:
-        """Raises AccessDenied, naming what is not allowed. `fields`: by lower-case name, with `bucket` and `key`."""
+        """Check a form against the policy, and raise AccessDenied naming any violation.
+
+        `fields` is keyed by lowercase name and includes `bucket` and `key`.
+        """
         if now_seconds >= self.expires_at:
             raise _denied("Policy expired.")
         for condition in self.conditions:
@@ -67,7 +69,7 @@ class PostPolicy:
 
 
 def parse_post_policy(encoded: str) -> PostPolicy:
-    """The `policy` field: JSON in base64. Raises InvalidPolicyDocument, naming what is wrong."""
+    """Parse the base64-encoded JSON of a `policy` field. Raises InvalidPolicyDocument with the reason."""
     try:
         document = json.loads(binascii.a2b_base64("".join(encoded.split()), strict_mode=True))
     except (ValueError, RecursionError):

@@ -1,7 +1,4 @@
-"""Presigned URLs: the signature in the query, valid for up to seven days. Pure.
-
-Must not know: keys, the clock.
-"""
+"""Parses Signature Version 4 presigned URLs, which are valid for up to seven days."""
 
 from __future__ import annotations
 
@@ -27,18 +24,18 @@ _REQUIRED = (
 _AUTHENTICATION = frozenset(name.lower() for name in (*_REQUIRED, "X-Amz-Security-Token", "X-Amz-Content-Sha256"))
 _NOT_HOISTED = ("x-amz-checksum-", "x-amz-sdk-")
 _BINDING = frozenset(("if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "range"))
-"""What the signer allows only so: a header that is sent beside it, and that nobody signed, cannot loosen it."""
+"""The query parameters that restrict a request. An unsigned header of the same name cannot override them."""
 _DESCRIPTIVE = frozenset(
     ("cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires")
 )
-"""What the signer says of the object: a header that is sent beside it wins."""
+"""The query parameters that describe the object. A header of the same name takes precedence."""
 _MD5 = "content-md5"
 _MD5_OF_NOTHING = "1B2M2Y8AsgTpgAmY7PhCfg=="
 _NUMBER = re.compile(r"-?[0-9]{1,18}")
 
 
 def is_presigned(request: S3Request) -> bool:
-    """Whether the query claims to be signed: any of the three that make no sense without a signature."""
+    """Return whether the query has a SigV4 signature, algorithm or credential parameter."""
     if b"X-Amz-" not in request.raw_query:
         return False
     query = request.query
@@ -46,9 +43,9 @@ def is_presigned(request: S3Request) -> bool:
 
 
 def parse_presigned(request: S3Request, max_expires_seconds: int, usual_expires: str = "") -> Claim:
-    """Raises AuthorizationQueryParametersError, naming what is wrong.
+    """Parse the signature parameters of a URL. Raises AuthorizationQueryParametersError with the reason.
 
-    `usual_expires`: seconds for a URL that does not say how long it holds; "": it must say so.
+    `usual_expires` is the default lifetime in seconds. If it is "", `X-Amz-Expires` is required.
     """
     query = request.query
     if not all(name in query or (usual_expires and name == _EXPIRES) for name in _REQUIRED):
@@ -93,11 +90,11 @@ def without_signature(raw_query: bytes) -> bytes:
 def hoisted_headers(
     request: S3Request, signed: Container[bytes], *, without: Container[str] = ()
 ) -> Mapping[bytes, bytes]:
-    """The request's headers, with the query parameters that signers put there instead of headers.
+    """Return the request's headers merged with those that the signer moved into the query string.
 
-    S3 reads them as headers (If-None-Match, Content-Type, x-amz-acl, x-amz-meta-* ...), except for checksums: signers
-    that have no body yet put the checksum of the empty one there, and S3 ignores it. `signed`: the headers that the
-    signature covers; `without`: lower-case names that mean something else in this query.
+    S3 treats parameters such as If-None-Match, Content-Type, x-amz-acl and x-amz-meta-* as headers. It ignores
+    checksums, because a signer that has no body yet adds the checksum of an empty one. `signed` holds the headers that
+    the signature covers. `without` holds lowercase names that have another meaning in this query.
     """
     headers = dict(request.headers)
     for name, value in request.query.pairs:

@@ -1,9 +1,8 @@
-"""Presigned URLs of Signature Version 2: HMAC-SHA1 in the query, which boto3 still makes by default. Pure.
+"""Parses and verifies Signature Version 2 presigned URLs (HMAC-SHA1), which boto3 still generates by default.
 
-Source: "Signing and authenticating REST requests (AWS signature version 2)", its section on query strings, AWS S3
-developer guide; docs/decisions says why it is accepted here and nowhere else. Version 2 covers neither host nor body
-nor parameters it never heard of, so a request that relies on one of those is refused by name.
-Must not know: whose key it is, the clock.
+Version 2 does not sign the host, the body or newer query parameters. A request that uses an unsigned subresource is
+rejected with an error that names it. See the section on query strings in "Signing and authenticating REST requests (AWS
+signature version 2)" in the AWS S3 developer guide. docs/decisions explains why Version 2 is accepted.
 """
 
 from __future__ import annotations
@@ -59,10 +58,13 @@ SIGNED_PARAMETERS = frozenset(
         "website",
     )
 )
-"""The query parameters that are part of what is signed, as botocore has them."""
+"""The query parameters that Version 2 signs, as listed in botocore."""
 
 UNCOVERED_SUBRESOURCES = frozenset(row.subresource for row in OPERATIONS if row.subresource) - SIGNED_PARAMETERS
-"""Younger than Version 2: whoever holds a URL could put one into it, or take it out, and get something else."""
+"""The subresources that Version 2 does not sign.
+
+The holder of a URL could add or remove one to change the operation.
+"""
 
 _REQUIRED = ("AWSAccessKeyId", "Expires", "Signature")
 _REQUIRED_NAMES = frozenset(name.lower() for name in _REQUIRED)
@@ -74,19 +76,19 @@ _NUMBER = re.compile(r"[0-9]{1,12}")
 
 @dataclass(frozen=True, slots=True)
 class ClaimV2:
-    """What a request says of its own signature, well-formed but not verified."""
+    """A request's Version 2 signature, parsed but not yet verified."""
 
     access_key: str
     signature: str
-    """Base64 of 20 bytes, if it is a good one."""
+    """The signature as sent. A valid one is 20 bytes in base64."""
     moment_texts: tuple[str, ...]
-    """As signed: when a URL ends, or the date of a request; one of them."""
+    """The candidates for the signed time string, which is a URL's expiry time or a request's date."""
     moment: int
-    """The same as seconds since 1970."""
+    """The expiry time or date in Unix seconds."""
 
 
 def is_presigned_v2(request: S3Request) -> bool:
-    """`?AWSAccessKeyId=...&Expires=...&Signature=...`; one that leaves something out is still meant to be one."""
+    """Return whether the query has a `Signature` or `AWSAccessKeyId` parameter, even if others are missing."""
     raw = request.raw_query
     if b"Signature=" not in raw and b"AWSAccessKeyId=" not in raw:
         return False
@@ -94,7 +96,11 @@ def is_presigned_v2(request: S3Request) -> bool:
 
 
 def parse_presigned_v2(request: S3Request) -> ClaimV2:
-    """Raises AccessDenied, naming what is wrong, and InvalidRequest for what Version 2 cannot vouch for."""
+    """Parse the Version 2 parameters of a URL.
+
+    Raises AccessDenied if they are missing or malformed, and InvalidRequest for a subresource that Version 2 does not
+    sign.
+    """
     query = request.query
     if not all(query.get(name) for name in _REQUIRED):
         raise S3Error(
@@ -109,7 +115,7 @@ def parse_presigned_v2(request: S3Request) -> ClaimV2:
 
 
 def refuse_uncovered(request: S3Request) -> None:
-    """Raises InvalidRequest for a parameter that is younger than Version 2 and decides what is asked."""
+    """Raise InvalidRequest if the query has a subresource that Version 2 does not sign."""
     uncovered = UNCOVERED_SUBRESOURCES & request.query.names
     if uncovered:
         raise S3Error(
@@ -119,14 +125,15 @@ def refuse_uncovered(request: S3Request) -> None:
 
 
 def moved_headers_v2(request: S3Request) -> Mapping[bytes, bytes]:
-    """What `hoisted_headers` is to Version 4. `Expires` is the end of the URL here, and no header."""
+    """Return the headers merged with those in a Version 2 query. `Expires` is the URL's expiry time, not a header."""
     return hoisted_headers(request, _COVERED_HEADERS, without=_REQUIRED_NAMES)
 
 
 def verify_v2(request: S3Request, claim: ClaimV2, secret_key: str, virtual_bucket: str) -> None:
-    """Raises SignatureDoesNotMatch, with what was computed, unless `claim` was made with `secret_key` over `request`.
+    """Verify that `claim` is a signature of `request` with `secret_key`.
 
-    `virtual_bucket` is the bucket that the Host header names, else "".
+    `virtual_bucket` is the bucket named by the Host header, or "". Raises SignatureDoesNotMatch with the computed
+    string to sign.
     """
     headers = _signed_headers(request)
     kind = b"%b\n%b\n%b\n" % (
@@ -155,7 +162,7 @@ def verify_v2(request: S3Request, claim: ClaimV2, secret_key: str, virtual_bucke
 
 
 def _signed_headers(request: S3Request) -> Mapping[bytes, bytes]:
-    """The request's headers, with those that the signer put into the query instead; one that is sent wins."""
+    """Return the headers merged with those that the signer moved into the query. Actual headers take precedence."""
     headers = dict(request.headers)
     for name, value in request.query.pairs:
         lower = name.lower()
@@ -170,7 +177,10 @@ def _amz_headers(headers: Mapping[bytes, bytes]) -> bytes:
 
 
 def _signed_parameters(raw_query: bytes) -> bytes:
-    """`?acl&versionId=1`: sorted by name, values decoded, a name without `=` left bare."""
+    """Return the canonical query, such as `?acl&versionId=1`.
+
+    Parameters are sorted by name, values are decoded, and a name without `=` stays bare.
+    """
     items = []
     for item in raw_query.split(b"&"):
         name, equals, value = item.partition(b"=")
@@ -182,9 +192,9 @@ def _signed_parameters(raw_query: bytes) -> bytes:
 
 
 def _paths(raw_path: bytes, virtual_bucket: str) -> Iterator[bytes]:
-    """The path with the bucket in front, as sent and then as S3 spells it; both name the same resource.
+    """Yield the equivalent bucket-qualified paths that the client may have signed, as sent and in S3's encoding.
 
-    A bucket alone is mostly signed with a slash at its end, and often sent without.
+    A path that names only a bucket is usually signed with a trailing slash, but often sent without one.
     """
     prefix = f"/{virtual_bucket}".encode() if virtual_bucket else b""
     if not prefix and raw_path.count(b"/") == 1 and raw_path != b"/":

@@ -1,9 +1,7 @@
-"""Signature Version 4: canonical request, string to sign, key, comparison. Pure.
+"""Builds canonical requests and verifies their Signature Version 4 signatures.
 
-Source: "Authenticating Requests (AWS Signature Version 4)", AWS S3 API reference. S3's own rules: the path is signed
-as sent (never normalised, encoded once), the payload hash is what x-amz-content-sha256 says.
-
-Must not know: where the claim was found (`header.py`, `presigned.py`), whose key it is (`authenticate.py`).
+Two rules are specific to S3: the path is signed as sent (encoded once and never normalised), and the payload hash is
+the value of x-amz-content-sha256. See "Authenticating Requests (AWS Signature Version 4)" in the AWS S3 API reference.
 """
 
 from __future__ import annotations
@@ -27,7 +25,7 @@ _INNER, _OUTER = (bytes(byte ^ mask for byte in range(256)) for mask in (0x36, 0
 
 
 class CredentialScope(NamedTuple):
-    """`AKID/20130524/us-east-1/s3/aws4_request`, taken apart. `text` is all but the access key."""
+    """The parts of a credential such as `AKID/20130524/us-east-1/s3/aws4_request`. `text` omits the access key."""
 
     access_key: str
     date: str
@@ -38,7 +36,7 @@ class CredentialScope(NamedTuple):
 
 
 class SignedHeaders(NamedTuple):
-    """The list of signed headers: as sent, as names in that order, and as a set to ask."""
+    """The signed header list in three forms: as sent, as ordered names, and as a set for lookups."""
 
     raw: bytes
     names: tuple[bytes, ...]
@@ -47,26 +45,27 @@ class SignedHeaders(NamedTuple):
 
 @dataclass(slots=True)
 class Claim:
-    """What a request says of its own signature, well-formed but not verified."""
+    """A request's Version 4 signature, parsed but not yet verified."""
 
     scope: CredentialScope
     signed_headers: SignedHeaders
     signature: str
     amz_date: str
-    """`20130524T000000Z`, the second line of the string to sign."""
+    """The timestamp on the second line of the string to sign, such as `20130524T000000Z`."""
     signed_at: float
-    """The same as seconds since 1970."""
+    """The signing time in Unix seconds."""
     payload_hash: bytes
     query: bytes
     """The raw query without the signature itself."""
     expires_seconds: int | None = None
-    """Of a presigned URL; None in the header form."""
+    """The lifetime of a presigned URL, or None for a header signature."""
 
 
 def canonical_query(raw: bytes, *, reencode: bool = False, by_name: bool = False) -> bytes:
-    """Parameters sorted by name, then value. `reencode`: first decoded and encoded by S3's rules.
+    """Return the query with its parameters sorted by name and then by value.
 
-    `by_name`: values of one name stay in the order sent, as Go's `url.Values.Encode` has them and minio-go signs them.
+    With `reencode`, they are first decoded and encoded again by S3's rules. With `by_name`, the values of a repeated
+    name keep their order, which matches Go's `url.Values.Encode` and minio-go's signatures.
     """
     if not raw:
         return b""
@@ -95,7 +94,7 @@ def canonical_headers(headers: Mapping[bytes, bytes], names: tuple[bytes, ...]) 
 
 
 def canonical_request(claim: Claim, method: str, path: bytes, query: bytes, headers: bytes) -> bytes:
-    """`path`, `query` and `headers` are canonical already."""
+    """Assemble the canonical request. `path`, `query` and `headers` must already be in canonical form."""
     return b"%s\n%s\n%s\n%s\n%s\n%s" % (
         method.encode(),
         path,
@@ -107,10 +106,11 @@ def canonical_request(claim: Claim, method: str, path: bytes, query: bytes, head
 
 
 def verify(request: S3Request, claim: Claim, key: bytes) -> None:
-    """Raises SignatureDoesNotMatch, with what was computed, unless `claim` was made with `key` over `request`.
+    """Verify that `claim` is a signature of `request` with `key`.
 
-    The path and query are taken exactly as sent first. Clients that sign S3's encoding but send another spelling of
-    the same thing (and proxies that respell) are verified in a second look: both name the same resource.
+    The path and query are first tried exactly as sent. Equivalent encodings are tried next, because some clients sign
+    S3's encoding but send another, and some proxies re-encode URLs. Raises SignatureDoesNotMatch with the computed
+    values.
     """
     headers = canonical_headers(request.headers, claim.signed_headers.names)
     query = canonical_query(claim.query)
@@ -129,7 +129,7 @@ def _is_signed(claim: Claim, key: bytes, canonical: bytes) -> bool:
 
 
 def _keyed_digest(key: bytes, text: bytes) -> bytes:
-    """HMAC-SHA-256. Half of it depends on the key alone, and a client signs with the same one all day."""
+    """Compute HMAC-SHA-256, caching the part that depends only on the key, since a client uses one key all day."""
     inner, outer = _keyed(key)
     inner, outer = inner.copy(), outer.copy()
     inner.update(text)
@@ -139,13 +139,13 @@ def _keyed_digest(key: bytes, text: bytes) -> bytes:
 
 @lru_cache(maxsize=MEMO_LIMIT)
 def _keyed(key: bytes) -> tuple[hashlib._Hash, hashlib._Hash]:
-    """SHA-256 after the key's block, for the inner and the outer hash of RFC 2104. `key` is a digest itself."""
+    """Return the inner and outer SHA-256 states of RFC 2104 after the key block. `key` is a digest, so it fits."""
     block = key.ljust(_BLOCK_BYTES, b"\0")
     return hashlib.sha256(block.translate(_INNER)), hashlib.sha256(block.translate(_OUTER))
 
 
 def _respelled(request: S3Request, claim: Claim, query: bytes, headers: bytes) -> Iterator[bytes]:
-    """Other canonical requests that mean the same."""
+    """Yield the canonical requests for equivalent encodings of the path, query and headers."""
     method, path = request.method, request.raw_path
     respelled = {(path, query, headers)}
     # Botocore and others sign header values as UTF-8 but send Latin-1.

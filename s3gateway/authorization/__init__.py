@@ -1,1 +1,1 @@
-"""Whether a request is allowed: policies, ACLs, conditions."""
+"""Authorizes requests against policies, their conditions, and ACLs."""

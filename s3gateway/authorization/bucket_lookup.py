@@ -1,7 +1,4 @@
-"""Finds the bucket that a request names, in this region or another.
-
-Must not know: what the caller may do with it.
-"""
+"""Looks up the bucket that a request names, in this region or another."""
 
 from __future__ import annotations
 
@@ -16,7 +13,10 @@ EXPECTED_SOURCE_OWNER = b"x-amz-source-expected-bucket-owner"
 
 
 class ElsewhereError(Exception):
-    """Another region is to answer. `redirect` tells the client so; `document`: the body, where it was read already."""
+    """Another region must handle the request.
+
+    `redirect` is the error that sends the client there. `document` is the request body, if it has already been read.
+    """
 
     def __init__(self, region: str, redirect: S3Error, document: bytes | None = None) -> None:
         super().__init__(region)
@@ -26,7 +26,7 @@ class ElsewhereError(Exception):
 
 
 async def look_up_bucket(directory: Directory, name: str) -> BucketRecord:
-    """The bucket, in whatever region it lives. Raises NoSuchBucket."""
+    """Return the named bucket from any region. Raises NoSuchBucket."""
     bucket = directory.cached_bucket(name)
     if bucket is None:
         bucket = await directory.bucket(name)
@@ -36,7 +36,7 @@ async def look_up_bucket(directory: Directory, name: str) -> BucketRecord:
 
 
 async def find_bucket(directory: Directory, settings: GatewaySettings, name: str) -> BucketRecord:
-    """The bucket, if it exists and lives in this region. Raises NoSuchBucket or PermanentRedirect."""
+    """Return the named bucket if it is in this region. Raises NoSuchBucket or PermanentRedirect."""
     bucket = await look_up_bucket(directory, name)
     if bucket.region != settings.region:
         raise redirect(bucket, settings)
@@ -44,7 +44,7 @@ async def find_bucket(directory: Directory, settings: GatewaySettings, name: str
 
 
 def redirect(bucket: BucketRecord, settings: GatewaySettings) -> S3Error:
-    """301 to the region where the bucket lives: SDKs read the header, people the body."""
+    """Build a 301 redirect that names the bucket's region in a header for SDKs and in the body for people."""
     fields = {"Bucket": bucket.name, "Region": bucket.region}
     if endpoints := settings.region_endpoints.get(bucket.region, ()):
         fields["Endpoint"] = endpoints[0].partition("://")[2]
@@ -52,7 +52,7 @@ def redirect(bucket: BucketRecord, settings: GatewaySettings) -> S3Error:
 
 
 def check_expected_owner(request: S3Request, bucket: BucketRecord, header: bytes = EXPECTED_OWNER) -> None:
-    """Raises AccessDenied where the client says whose bucket it means and it is another's. Owners are tenants."""
+    """Raise AccessDenied if the request names an expected bucket owner other than the bucket's tenant."""
     expected = request.header(header)
     if expected is not None and expected != bucket.tenant_name:
         raise S3Error("AccessDenied")

@@ -1,4 +1,4 @@
-"""What a request has for the condition keys of policies, as `dataplane.access.policy.catalogue` lists them. Pure."""
+"""Provides a request's values for the policy condition keys listed in `dataplane.access.policy.catalogue`."""
 
 from __future__ import annotations
 
@@ -36,14 +36,14 @@ _EVALUATED: Final = frozenset(key.lower() for key in EVALUATED_KEYS)
 _OF_QUERY: Final = frozenset(("s3:delimiter", "s3:max-keys", "s3:prefix"))
 _COPY_SOURCE: Final = "s3:x-amz-copy-source"
 _OF_EACH_REQUEST: Final = frozenset((_COPY_SOURCE, "s3:x-amz-metadata-directive"))
-"""Headers that parts of an upload have themselves; all others are said when it begins."""
+"""The header keys that are evaluated for each part of a multipart upload. The others apply when it is created."""
 _OF_SIGNATURE: Final = frozenset(("s3:authtype", "s3:signatureage", "s3:signatureversion", "s3:x-amz-content-sha256"))
 _OF_LOCK: Final = "s3:object-lock-"
 
 _COPIES: Final = frozenset(("CopyObject", "UploadPartCopy"))
 _CONTINUES_UPLOAD: Final = frozenset(("UploadPart", "UploadPartCopy", "CompleteMultipartUpload"))
 _PREPARES_OBJECT: Final = frozenset(("CreateMultipartUpload", "UploadPart", "UploadPartCopy"))
-"""These operations write no object yet. The preconditions are judged when the upload is completed."""
+"""The operations that do not write an object yet. Preconditions are checked when the upload is completed."""
 _HONOURS_PRECONDITIONS: Final = frozenset(
     ("PutObject", "PostObject", "CopyObject", "CompleteMultipartUpload", "RenameObject")
 )
@@ -53,7 +53,7 @@ _DAY_SECONDS: Final = 86_400
 
 
 class Lock(NamedTuple):
-    """The retention and legal hold that a request asks for."""
+    """The retention and legal hold that a request specifies."""
 
     retention: Retention | None = None
     legal_hold: bool | None = None
@@ -61,14 +61,14 @@ class Lock(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """What is known besides the head of the request."""
+    """Condition values that come from somewhere other than the request's URL and headers."""
 
     version_id: str | None = None
-    """Of the object in question, where the query does not name it."""
+    """The object's version ID, if the query does not name it."""
     prefix: str | None = None
     existing_tags: Mapping[str, str] = field(default_factory=dict)
     request_tags: Mapping[str, str] | None = None
-    """Those in the body; None: a header may have some."""
+    """The tags in the request body, or None to use the x-amz-tagging header."""
     lock: Lock | None = None
     """The lock in the body, once that has been read."""
     if_match: str | None = None
@@ -80,7 +80,7 @@ NOTHING_MORE: Final = Known()
 
 @dataclass(frozen=True, slots=True)
 class ConditionValues:
-    """`values(key)`, as `dataplane.access.policy.patterns.Values` has it."""
+    """Resolves condition keys for one request. Implements `dataplane.access.policy.patterns.Values`."""
 
     request: S3Request
     principal: Principal | None
@@ -93,7 +93,7 @@ class ConditionValues:
     actions: Sequence[str] = ()
     """The policy actions that are being decided."""
     bucket: BucketRecord | None = None
-    """The bucket in question. Without one, the resource belongs to the caller's tenant."""
+    """The bucket being accessed. Without one, the resource belongs to the caller's tenant."""
 
     def __call__(self, key: str) -> Found:
         found = self._of_s3(key) if key.startswith(PREFIX) else self._of_request(key)
@@ -189,7 +189,10 @@ class ConditionValues:
         return declared or PayloadKind.UNSIGNED.value
 
     def _of_precondition(self, header: bytes) -> str | Found:
-        """A header counts only where the operation enforces it, so that sending it cannot get around a policy."""
+        """Return a precondition's ETag only if the operation enforces it.
+
+        Otherwise, a client could satisfy a policy by sending a header that is ignored.
+        """
         if self.operation in _PREPARES_OBJECT:
             return Doubt.SETTLED
         if self.operation == "DeleteObjects":
@@ -260,7 +263,7 @@ class ConditionValues:
 def request_values(
     request: S3Request, principal: Principal | None, settings: GatewaySettings, now_seconds: float
 ) -> ConditionValues:
-    """Return the values of a request that is no S3 operation, such as a call to IAM or S3 Vectors."""
+    """Return the condition values of a request that is not an S3 operation, such as a call to IAM or S3 Vectors."""
     origin = origin_of(request, settings.trusted_proxies)
     return ConditionValues(request, principal, origin, now_seconds, settings=settings)
 

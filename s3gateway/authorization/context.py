@@ -1,7 +1,7 @@
-"""`RequestContext`: what is known of one request, filled step by step by `pipeline.py` and read by everyone below.
+"""Holds the state of one request, which `pipeline.py` fills in step by step.
 
-A mutable slotted object on purpose: six frozen copies a request cost more than the signature check. Only the
-pipeline writes it, and operations whose caller or keys are in the body. Must not know: ASGI, the engine.
+The context is deliberately mutable, because six frozen copies per request cost more than the signature check. It is
+modified only by the pipeline and by operations that take their caller or keys from the body.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from s3gateway.routing.spec import Operation
 
 
 class CopiedObject(NamedTuple):
-    """What a copy read, for the log of its bucket."""
+    """The source object of a copy, recorded for the source bucket's access log."""
 
     bucket: BucketRecord
     key: str
@@ -28,27 +28,27 @@ class CopiedObject(NamedTuple):
 @dataclass(slots=True)
 class RequestContext:
     request_id: str
-    """16 upper-case hex digits, as x-amz-request-id."""
+    """The value of x-amz-request-id, as 16 uppercase hexadecimal digits."""
     request: S3Request
     operation: Operation | None = None
     bucket_name: str = ""
     key: str = ""
-    """Decoded; "" where the address names no object."""
+    """The decoded object key, or "" if the URL does not name an object."""
     virtual_host: bool = False
     """Whether the bucket was named by the Host header."""
     for_browser: bool = False
-    """Whether the bucket is asked for as a website: errors are pages then."""
+    """Whether this is a website request, for which errors are returned as HTML pages."""
     principal: Principal | None = None
-    """None: anonymous."""
+    """The authenticated caller, or None for an anonymous request."""
     bucket: BucketRecord | None = None
     payload: PayloadAuthentication = UNSIGNED
     deleted: Sequence[tuple[str, str | None]] = ()
-    """Keys and versions that are gone, besides the one of the address; kept for the logs of the bucket."""
+    """The keys and versions that the request removed, other than the one in the URL, for the access log."""
     copied: CopiedObject | None = None
-    """The source of a copy, where its bucket is logged."""
+    """The source of a copy, if its bucket has access logging enabled."""
     by_acl: bool = False
-    """Whether it was an ACL that let the caller in, and nothing else."""
+    """Whether the request was allowed only by an ACL."""
     logged_entries: bool = False
-    """Whether entries of an archive were logged. The key of the address was not written in that case."""
+    """Whether entries of an archive were logged. In that case, the key in the URL was not written."""
     logged_as: str = ""
-    """The operation in the bucket's access log, if it is not the one whose permission was asked for."""
+    """The operation name for the bucket's access log, if it differs from the operation that was authorized."""

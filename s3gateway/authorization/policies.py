@@ -1,8 +1,6 @@
-"""Asks the policies of the caller and the rules of buckets (policy, ACL, public access block) about a request.
+"""Evaluates a request against the caller's policies and the bucket's policy, ACL and public access block.
 
-Made only where there are any.
-
-Must not know: what follows from them; `dataplane.access` decides.
+An evaluator is created only if such rules exist. `dataplane.access` makes the final decision.
 """
 
 from __future__ import annotations
@@ -39,19 +37,22 @@ logger = logging.getLogger(__name__)
 
 _KINDS: Final = frozenset((DocumentKind.POLICY, DocumentKind.ACL, DocumentKind.PUBLIC_ACCESS_BLOCK))
 _policies: dict[tuple[str, str], Policy] = {}
-"""By bucket and text."""
+"""The cache of parsed policies, keyed by bucket name and policy text."""
 _POLICIES_LIMIT: Final = 128
-"""Some 300 KB each at the most."""
+"""The maximum number of cached policies, each of which takes up to about 300 KB."""
 _SHORT_POLICY: Final = 2048
 
 
 def has_rules(bucket: BucketRecord) -> bool:
-    """Whether the bucket itself has a say in who may do what."""
+    """Return whether the bucket has a policy, an ACL or a public access block."""
     return bool(bucket.documents) and not _KINDS.isdisjoint(bucket.documents)
 
 
 async def read_policy(text: str, bucket: str) -> Policy:
-    """A stored policy. One that an older version cannot read lets nobody in: it may deny what nobody knows."""
+    """Parse and cache a stored policy.
+
+    A policy that this version cannot parse denies everything, because it may contain unknown Deny statements.
+    """
     policy = _policies.get((bucket, text))
     if policy is None:
         try:
@@ -66,7 +67,7 @@ async def read_policy(text: str, bucket: str) -> Policy:
 
 
 async def parse_beside(text: str, bucket: str, *, accountless: bool) -> Policy:
-    """A long policy may take 100 ms: other requests go on meanwhile. Raises `MalformedPolicy`."""
+    """Parse a policy, using a thread for a long one because it can take 100 ms. Raises `MalformedPolicy`."""
     if len(text) <= _SHORT_POLICY:
         return parse_policy(text, bucket, accountless=accountless)
     return await asyncio.to_thread(parse_policy, text, bucket, accountless=accountless)
@@ -78,24 +79,27 @@ def read_public_access(text: str) -> PublicAccessBlock:
 
 
 async def public_access_now(directory: Directory, bucket: BucketRecord) -> PublicAccessBlock:
-    """Past every cache: for who is about to open the bucket."""
+    """Read the public access block without using a cache, for requests that would make the bucket public."""
     text = await directory.read_document(bucket, DocumentKind.PUBLIC_ACCESS_BLOCK)
     return NO_BLOCK if text is None else read_public_access(text)
 
 
 async def ownership_of(directory: Directory, bucket: BucketRecord) -> Ownership:
-    """Asked only where somebody else's objects or an ACL are in play: it is none of the bucket's rules."""
+    """Return the bucket's object ownership setting.
+
+    It is not part of `BucketRules`, and is looked up only if an ACL or another tenant's object is involved.
+    """
     text = await directory.document(bucket, DocumentKind.OWNERSHIP)
     return Ownership(text) if text else Ownership.WRITER
 
 
 async def sole_owner(directory: Directory, bucket: BucketRecord) -> str:
-    """Whose all objects of the bucket are, whoever wrote them; "" where each has an owner of its own."""
+    """Return the bucket's tenant if it owns all objects regardless of their writer, or "" otherwise."""
     return bucket.tenant_name if await ownership_of(directory, bucket) is Ownership.ENFORCED else ""
 
 
 async def bucket_acl_now(directory: Directory, bucket: BucketRecord) -> Acl:
-    """What is in force, past every cache."""
+    """Read the bucket's effective ACL, bypassing the cache."""
     text = await directory.read_document(bucket, DocumentKind.ACL)
     if text is not None and await ownership_of(directory, bucket) is Ownership.ENFORCED:
         text = None
@@ -116,7 +120,7 @@ async def rules_of(directory: Directory, bucket: BucketRecord) -> BucketRules:
 
 
 class PolicyEvaluator:
-    """One per request of a caller with policies, or that meets a bucket with rules."""
+    """Evaluates policies for one request whose caller has policies or whose bucket has access rules."""
 
     __slots__ = ("_context", "_now_seconds", "_rules", "_settings")
 
@@ -127,18 +131,18 @@ class PolicyEvaluator:
         self._rules: dict[int, BucketRules] = {}
 
     async def learn(self, directory: Directory, bucket: BucketRecord) -> None:
-        """Must have been called before anything is asked of a bucket with rules."""
+        """Load a bucket's access rules. This must precede any evaluation for a bucket that has rules."""
         self._rules[bucket.id] = await rules_of(directory, bucket)
 
     def rules(self, bucket: BucketRecord | None) -> BucketRules:
         return NO_RULES if bucket is None or not has_rules(bucket) else self._rules[bucket.id]
 
     def needs_existing_tags(self, bucket: BucketRecord, actions: Sequence[str]) -> bool:
-        """Whether a policy asks for the tags of the object in question."""
+        """Return whether any policy has a condition on the object's existing tags."""
         return any(policy.needs_existing_tags(actions) for policy in self._all(bucket))
 
     def needs_request_tags(self, bucket: BucketRecord, actions: Sequence[str]) -> bool:
-        """Whether a policy asks for the tags that the request brings."""
+        """Return whether any policy has a condition on the tags in the request."""
         return any(policy.needs_request_tags(actions) for policy in self._all(bucket))
 
     def _all(self, bucket: BucketRecord) -> list[Policy | Entitlements]:
@@ -149,11 +153,11 @@ class PolicyEvaluator:
     def evaluate(
         self, actions: Sequence[str], resource: str, bucket: BucketRecord | None, known: Known, *, below: bool = False
     ) -> Ruling:
-        """`actions`: as policies name them. `below`: see `consult`."""
+        """Return the ruling for the policy actions `actions` on a resource. See `consult` for `below`."""
         return consult(self.rules(bucket), self._question(actions, resource, bucket, known), below=below)
 
     def scope(self, action: str, actions: Sequence[str], bucket: BucketRecord, shared: Ranges) -> KeyScope:
-        """The keys of the bucket that the caller may use so. `shared`: what relationships let it."""
+        """Return the keys on which the caller may perform the action. `shared` holds those allowed by relationships."""
         question = self._question(actions, bucket.name, bucket, NOTHING_MORE)
         return key_scope(
             self._context.principal, action, bucket, rules=self.rules(bucket), question=question, shared=shared

@@ -1,7 +1,8 @@
-"""What the operations of the table are called in bucket policies. Pure.
+"""Maps S3 operations to the action names used in policies.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/using-with-s3-policy-actions.html. Most have
-their own name; HEAD is judged as GET is, and what deletes a configuration as what puts it.
+Most actions have the name of their operation. HEAD requires the same action as GET, and deleting a configuration
+usually requires the same action as putting it. See
+https://docs.aws.amazon.com/AmazonS3/latest/userguide/using-with-s3-policy-actions.html.
 """
 
 from __future__ import annotations
@@ -107,7 +108,7 @@ _OF_VERSIONS: Final[Mapping[str, str]] = {
     )
 }
 _STARTING: Final = frozenset(("PutObject", "CopyObject", "CreateMultipartUpload", "PostObject"))
-"""Operations whose headers say what the new object is to be."""
+"""The operations whose headers set the attributes of a new object."""
 _OF_HEADERS: Final[Mapping[bytes, str]] = {
     b"x-amz-tagging": "s3:PutObjectTagging",
     b"x-amz-acl": "s3:PutObjectAcl",
@@ -115,22 +116,22 @@ _OF_HEADERS: Final[Mapping[bytes, str]] = {
     b"x-amz-object-lock-mode": "s3:PutObjectRetention",
     b"x-amz-object-lock-legal-hold": "s3:PutObjectLegalHold",
 }
-"""Beginnings of headers that need a right of their own."""
+"""The header prefixes that require an additional policy action."""
 _BEGINNINGS: Final = tuple(_OF_HEADERS)
 
 
 def named_actions(operation: Operation) -> tuple[str, ...]:
-    """For the operation as such."""
+    """Return the policy actions of an operation, regardless of the request's parameters."""
     return (_OTHER_NAMES.get(operation.name, f"s3:{operation.name}"), *_MORE.get(operation.name, ()))
 
 
 def of_version(action: str) -> str:
-    """What the action is called where a version is named."""
+    """Return the variant of an action that applies when the request names a version."""
     return _OF_VERSIONS.get(action, action)
 
 
 def asked_actions(operation: Operation, request: S3Request) -> tuple[str, ...]:
-    """All that this request needs: each must be allowed, and none denied."""
+    """Return all policy actions that a request needs. Each must be allowed, and none may be denied."""
     actions = named_actions(operation)
     if "versionId" in request.query:
         actions = tuple(map(of_version, actions))

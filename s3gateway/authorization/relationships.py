@@ -1,7 +1,7 @@
-"""What relationships of the bucket's tenant allow a caller, as rights that a grant would name.
+"""Translates the relationships of a bucket's tenant into equivalent grants for a caller.
 
-Asked only where the answer would be AccessDenied, and only in buckets that have them switched on. Must not know: what
-denies, which comes first in any case; `dataplane.access` decides.
+Relationships are queried only if the request would otherwise get AccessDenied, and only for buckets that enable them.
+Explicit denials always take precedence. `dataplane.access` makes the final decision.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from s3gateway.http.errors import S3Error
 logger = logging.getLogger(__name__)
 
 Right: TypeAlias = tuple[str, str]
-"""An action and a key; for actions that list, a prefix. "": the bucket itself."""
+"""An action and a key, or a prefix for list actions. An empty key means the bucket itself."""
 
 PERMISSIONS: Final[Mapping[str, str]] = {
     actions.OBJECT_READ: "read",
@@ -44,17 +44,17 @@ PERMISSIONS: Final[Mapping[str, str]] = {
     actions.OBJECT_LIST: LIST,
     actions.BUCKET_LIST: LIST,
 }
-"""What each right is called in a schema. No permission stands for other rights."""
+"""The schema permission for each grant action. Relationships cannot allow any other action."""
 MAX_VISIBLE: Final = 1_000
-"""Folders and objects that a listing can be made of."""
+"""The maximum number of shared folders and objects from which a filtered listing can be built."""
 MAX_SHARED: Final = 5_000
-"""Of all buckets together, for the list of buckets."""
+"""The maximum number of shared resources, across all buckets, that are considered when listing buckets."""
 _AT_ONCE: Final = 1_000
-"""Objects of the schema that one statement asks about."""
+"""The number of schema objects checked in one SQL statement."""
 
 
 def governs(bucket: BucketRecord | None, principal: Principal | None) -> bool:
-    """Whether relationships can let the caller in: those of its own tenant, where the bucket switches them on."""
+    """Return whether relationships apply, which requires a bucket of the caller's tenant that enables them."""
     return (
         bucket is not None
         and DocumentKind.RELATIONS in bucket.documents
@@ -64,7 +64,7 @@ def governs(bucket: BucketRecord | None, principal: Principal | None) -> bool:
 
 
 def deciding(action: str, bucket: str, key: str) -> list[Thing]:
-    """The objects of a schema of which any one may let the caller do it; none where no permission stands for it."""
+    """Return the schema objects of which any one can allow the action, or none if it has no schema permission."""
     name = PERMISSIONS.get(action)
     if name is None:
         return []
@@ -72,7 +72,7 @@ def deciding(action: str, bucket: str, key: str) -> list[Thing]:
 
 
 class Related:
-    """What relationships allow the caller of one request, as far as they were asked."""
+    """Queries and caches the rights that relationships give the caller of one request."""
 
     __slots__ = ("_allowed", "_buckets", "_permissions", "_principal")
 
@@ -83,11 +83,11 @@ class Related:
         self._buckets: frozenset[str] | None = None
 
     def allow(self, action: str, resource: str) -> bool:
-        """`resource`: as grants name it."""
+        """Return whether an earlier query found this right. `resource` has the form used in grants."""
         return (action, resource) in self._allowed
 
     async def learn(self, bucket: BucketRecord, wanted: Collection[Right]) -> bool:
-        """Whether they allow any of `wanted`."""
+        """Query and cache the rights in `wanted`, and return whether any of them is allowed."""
         decisive = {
             (action, key): deciding(action, bucket.name, key) for action, key in wanted if action in PERMISSIONS
         }
@@ -102,13 +102,13 @@ class Related:
         return bool(found)
 
     async def learn_buckets(self, buckets: Iterable[BucketRecord]) -> None:
-        """Allows to list those of the buckets in which the caller may see anything."""
+        """Record the right to list each of the buckets in which the caller may see anything."""
         if self._buckets is None:
             self._buckets = await self._shared_buckets()
         self._allowed |= {(actions.BUCKET_LIST, each.name) for each in buckets if each.name in self._buckets}
 
     async def visible(self, bucket: BucketRecord, prefix: str) -> Visible | None:
-        """What a listing with `prefix` may show to who may not see all of it; None where that is nothing."""
+        """Return the folders and keys under `prefix` that a filtered listing may show, or None if there are none."""
         try:
             folders, keys = await self._named(bucket, prefix, LIST)
         except OverLimit:
@@ -119,7 +119,7 @@ class Related:
         return Visible.of(folders, keys) if folders or keys else None
 
     async def readable(self, bucket: BucketRecord, prefix: str) -> Ranges | None:
-        """Of the keys that begin with `prefix` those that the caller may read; None where these are too many places."""
+        """Return the key ranges under `prefix` that the caller may read, or None if there are too many."""
         name = PERMISSIONS[actions.OBJECT_READ]
         if any((await self._held(things_above(bucket.name, prefix), (name,))).values()):
             return ALL_KEYS
@@ -131,19 +131,19 @@ class Related:
         return united([*map(KeyRange.below, asked), *map(KeyRange.of_key, keys)])
 
     async def _named(self, bucket: BucketRecord, prefix: str, name: str) -> tuple[set[str], set[str]]:
-        """Folders and keys below the prefix on which the caller has the permission. Raises `OverLimit`."""
+        """Return the folders and keys under `prefix` on which the caller has permission `name`. Raises `OverLimit`."""
         start = f"{object_id(bucket.name)}/"
         things = await self._things((FOLDER, OBJECT), start + object_id(prefix), MAX_VISIBLE, name)
         return folders_and_keys(things, start)
 
     async def listed(self, bucket: BucketRecord, keys: Collection[str]) -> frozenset[str]:
-        """Of the keys those that the caller may list now, each by itself: what `visible` shows, key by key."""
+        """Return those of the keys that the caller may currently list. This is the per-key equivalent of `visible`."""
         deciding = {key: things_of(bucket.name, key) for key in keys}
         held = await self._held([thing for things in deciding.values() for thing in things], (LIST,))
         return frozenset(key for key, things in deciding.items() if any(held.get(thing) for thing in things))
 
     async def _held(self, asked: Iterable[Thing], names: Collection[str]) -> dict[Thing, frozenset[str]]:
-        """The permissions that the caller has on each."""
+        """Return which of the named permissions the caller has on each schema object."""
         things = list(dict.fromkeys(asked))
         held: dict[Thing, frozenset[str]] = {}
         subject, tenant_id = subject_of(self._principal), self._principal.tenant_id
@@ -166,7 +166,7 @@ class Related:
         return frozenset(name for thing in things if (name := name_of(thing.id.partition("/")[0])))
 
     async def _things(self, types: Sequence[str], id_prefix: str, limit: int, permission: str = LIST) -> list[Thing]:
-        """Those on which the caller has the permission."""
+        """Return the schema objects of the given types on which the caller has the permission."""
         return await self._permissions.things_with(
             self._principal.tenant_id,
             subject_of(self._principal),

@@ -1,12 +1,10 @@
-"""`Authorization`: whether one request is allowed, decided in stages as more of it becomes known.
+"""Authorizes a request in stages, as more information about it becomes available.
 
-    before_look_up   by the address: permissions of the caller, policies, the bucket's ACL
-    with_object      the object was found: its owner, its ACL and its tags count too
-    with_tags        the tags in the body were read
+    before_look_up   checks the URL against the caller's grants, the policies and the bucket's ACL
+    with_object      also checks the owner, ACL and tags of the object that was found
+    with_tags        also checks the tags in the request body
 
-A stage returns, or raises AccessDenied. `dataplane.access` decides; here it is asked with what is known.
-
-Must not know: how a caller was authenticated, what a handler does.
+Each stage returns or raises AccessDenied. This module collects the inputs, and `dataplane.access` makes the decisions.
 """
 
 from __future__ import annotations
@@ -62,25 +60,25 @@ _OF_ACLS: Final = (Reason.BUCKET_ACL, Reason.OBJECT_ACL)
 _ABSENT: Final = ("NoSuchKey", "NoSuchVersion")
 _ABSENT_OR_DELETED: Final = (*_ABSENT, "MethodNotAllowed")
 _DECISIONS_AT_ONCE: Final = 16
-"""Of single keys, before others have their turn."""
+"""The number of keys authorized before yielding to the event loop."""
 _FILTERED: Final = ("ListObjects", "ListObjectsV2", "SearchObjects", "ListenNotification")
-"""They can leave out what the caller may not see."""
+"""The operations that can omit results that the caller may not see."""
 _ABOUT_BUCKETS: Final = ("HeadBucket", "GetBucketLocation")
-"""Clients begin with these: they are for whoever may see anything in the bucket."""
+"""The operations that clients call first. They are allowed for any caller that may see something in the bucket."""
 
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """What a handler asks for besides the permission of its row: on each key of a body, on the source of a copy."""
+    """An additional access that a handler must authorize, such as to a key in the body or the source of a copy."""
 
     action: str
-    """As grants name it."""
+    """The action as named in grants."""
     policy_actions: tuple[str, ...]
-    """All that it is in bucket policies."""
+    """All corresponding actions as named in policies."""
     bucket: BucketRecord
     key: str | None = None
     known: Known | None = None
-    """What policies may ask for and the head of the request does not say; None: what is known of its object."""
+    """Condition values that are not in the URL or headers. None selects those of the request's own object."""
 
     @property
     def resource(self) -> str:
@@ -88,7 +86,7 @@ class Access:
 
 
 class Sources(Protocol):
-    """Where more is looked up: of `s3gateway.services.Services`."""
+    """The part of `s3gateway.services.Services` that authorization uses for lookups."""
 
     @property
     def directory(self) -> Directory: ...
@@ -101,21 +99,21 @@ class Sources(Protocol):
 
 
 class Authorization:
-    """One per request. It reads the caller, the operation and the address from the context when a stage begins."""
+    """The authorization state of one request. Each stage reads the caller, operation and resource from the context."""
 
     _evaluator: PolicyEvaluator | None = None
     _known: Known = NOTHING_MORE
-    """Of the object that the address names."""
+    """The condition values of the object that the URL names."""
     _awaits_acl = False
-    """Whether only the ACL of the object can still let the caller in."""
+    """Whether only the object's ACL can still allow the request."""
     lists_usable = False
-    """Whether a list of buckets is to name only those that the caller may use."""
+    """Whether a bucket listing must be limited to the buckets that the caller may use."""
     visible: Visible | None = None
-    """What a list of objects may show; None: all."""
+    """The folders and keys that an object listing may show, or None if it is unrestricted."""
     decision: Decision | None = None
     """The most recent decision, for `policy explain`."""
     _related: Related | None = None
-    """None: relationships were not asked."""
+    """The rights found through relationships, or None if they have not been queried."""
 
     def __init__(self, context: RequestContext, sources: Sources) -> None:
         self._context = context
@@ -124,8 +122,11 @@ class Authorization:
     # ------------------------------------------------------------ the stages
 
     async def before_look_up(self) -> None:
-        """Raises AccessDenied unless the caller has the permission of the row, or one of its `other_actions`, on the
-        address, or the object of the address may still let it in."""
+        """Authorize the request by its URL.
+
+        Raises AccessDenied unless the caller may perform the operation's `action` or one of its `other_actions`, or the
+        object's ACL could still allow the request.
+        """
         context = self._context
         operation, bucket = context.operation, context.bucket
         assert operation is not None, "it is found before the caller"
@@ -139,7 +140,7 @@ class Authorization:
             await self._look_further(operation, refused)
 
     async def with_object(self, version: ObjectVersion) -> None:
-        """For what the address names. Its tags may have changed since they were first asked for."""
+        """Authorize the request against the version found, whose tags may have changed since the first stage."""
         context = self._context
         bucket = context.bucket
         assert bucket is not None, "it is found before its objects"
@@ -155,7 +156,10 @@ class Authorization:
         self._awaits_acl = False
 
     async def with_tags(self, tags: Mapping[str, str]) -> None:
-        """For rows with `tags_in_body`: where policies ask for tags, `before_look_up` has left the decision open."""
+        """Authorize an operation that has `tags_in_body`.
+
+        `before_look_up` defers to this if policies depend on tags.
+        """
         operation, bucket = self._context.operation, self._context.bucket
         if operation is None or bucket is None:
             return
@@ -165,12 +169,12 @@ class Authorization:
             await self.require(Access(operation.action, wanted, bucket, self._context.key, known))
 
     def after_handler(self) -> None:
-        """Raises AccessDenied where the object was to decide and no handler has asked it."""
+        """Raise AccessDenied if the decision depended on the object's ACL and the handler never checked it."""
         if self._awaits_acl:
             raise S3Error("AccessDenied")
 
     def hide_absence(self, failure: S3Error) -> None:
-        """404 or 403: raises AccessDenied where the caller may read keys but not learn which exist."""
+        """Raise AccessDenied instead of a not-found error if the caller may not learn which keys exist."""
         operation = self._context.operation
         if (
             failure.code in (_ABSENT_OR_DELETED if self._awaits_acl else _ABSENT)
@@ -183,7 +187,7 @@ class Authorization:
     # ------------------------------------------------------------ what a handler asks besides
 
     def may(self, access: Access) -> bool:
-        """By grants, policies, ACLs and what is known of relationships. `allows` asks for these."""
+        """Return whether grants, policies, ACLs or already queried relationships allow the access."""
         bucket, resource = access.bucket, access.resource
         ruling = self._evaluate(access.policy_actions, resource, bucket, known=access.known)
         return self._allows(decide(self._caller(access.action, resource), access.action, resource, bucket, ruling))
@@ -195,16 +199,16 @@ class Authorization:
         return decision.reason in (Reason.POLICY_DENIES, Reason.IDENTITY_DENIES)
 
     async def allows(self, access: Access) -> bool:
-        """As `may`, and where that refuses, the relationships are asked."""
+        """Return whether the access is allowed, querying relationships if `may` does not allow it."""
         return self.may(access) or (await self._learn([access]) and self.may(access))
 
     async def require(self, access: Access) -> None:
-        """As `allows`, but raises AccessDenied."""
+        """Raise AccessDenied unless `allows` permits the access."""
         if not await self.allows(access):
             raise S3Error("AccessDenied")
 
     async def allows_each(self, accesses: Sequence[Access]) -> list[bool]:
-        """As `allows`, for many keys of one bucket: relationships are asked about all of them at once."""
+        """Return whether each access is allowed, querying relationships in one batch. All must be to one bucket."""
         allowed: list[bool] = []
         for place, access in enumerate(accesses):
             if self.evaluates_policies and place % _DECISIONS_AT_ONCE == 0:
@@ -215,8 +219,10 @@ class Authorization:
         return [known or self.may(access) for access, known in zip(accesses, allowed, strict=True)]
 
     async def scope(self, access: Access, prefix: str) -> KeyScope:
-        """The keys of a bucket that begin with `prefix` and of which the caller may have any; `allows_each` and
-        `may_use` judge them."""
+        """Return the keys under `prefix` that the caller might be allowed to access.
+
+        `allows_each` and `may_use` make the decision for each key.
+        """
         scope = self._scope(access, NO_KEYS)
         related = self._relationships(access.bucket)
         if related is None or not without((KeyRange.below(prefix),), scope.sure):
@@ -225,7 +231,7 @@ class Authorization:
         return ANY_KEY if shared is None else self._scope(access, shared)
 
     async def may_use(self, access: Access, version: ObjectVersion) -> bool:
-        """As `may`, of an object that was looked up: whose it is and its own ACL count too."""
+        """Return whether access to an object version is allowed, taking its owner and ACL into account."""
         bucket, resource = access.bucket, access.resource
         if await ownership_of(self._sources.directory, bucket) is Ownership.ENFORCED:
             return self.may(access)
@@ -241,11 +247,10 @@ class Authorization:
         return bool(access.policy_actions)
 
     def may_use_bucket(self, bucket: BucketRecord) -> bool:
-        """Whether the caller may list the bucket or reach any of its objects, by its own grants and policies, and by
-        relationships after `learn_usable`.
+        """Return whether the caller may list the bucket or access any of its objects.
 
-        What everybody may do does not count. What a bucket's policy and ACL add is not looked up: there may be
-        thousands.
+        This considers the caller's own grants and policies, and relationships if `learn_usable` was called. Public
+        access does not count. Bucket policies and ACLs are not loaded, because there may be thousands of buckets.
         """
         principal, bucket = self._context.principal, replace(bucket, public_read=False)
         return any(
@@ -263,7 +268,7 @@ class Authorization:
         )
 
     def may_see_absence(self) -> bool:
-        """Whether the caller may be told that a key does not exist: only those who could have listed it."""
+        """Return whether the caller may learn that the key does not exist, which requires permission to list it."""
         context = self._context
         principal, bucket = context.principal, context.bucket
         if bucket is None:
@@ -278,7 +283,7 @@ class Authorization:
     async def existing_tags(
         self, bucket: BucketRecord, key: str, version_id: str | None, policy_actions: Sequence[str]
     ) -> Mapping[str, str]:
-        """Empty where no condition of a policy asks for them, and where there is no such object."""
+        """Return the object's tags, or no tags if it does not exist or no policy condition depends on them."""
         evaluator = self._policies(bucket)
         if evaluator is None or not evaluator.needs_existing_tags(bucket, policy_actions):
             return {}
@@ -290,7 +295,7 @@ class Authorization:
     # ------------------------------------------------------------ policies
 
     async def learn_rules(self, bucket: BucketRecord) -> None:
-        """Must follow wherever a bucket was found, before anything is asked of it."""
+        """Load a bucket's access rules. Call this after every bucket lookup, before authorizing any access to it."""
         if has_rules(bucket):
             evaluator = self._policies(bucket)
             assert evaluator is not None, "the bucket has rules"
@@ -298,14 +303,14 @@ class Authorization:
 
     @property
     def evaluates_policies(self) -> bool:
-        """Whether decisions take time, since there are policies or ACLs."""
+        """Whether policies or ACLs apply, which makes decisions slower."""
         return self._evaluator is not None
 
     def public_access(self, bucket: BucketRecord) -> PublicAccessBlock:
         return NO_BLOCK if self._evaluator is None else self._evaluator.rules(bucket).block
 
     def _policies(self, bucket: BucketRecord | None) -> PolicyEvaluator | None:
-        """None where neither the bucket nor the caller has any rules: for nearly every request."""
+        """Return the policy evaluator, or None in the usual case that neither the bucket nor the caller has rules."""
         principal = self._context.principal
         if (principal is None or principal.policies is None) and (bucket is None or not has_rules(bucket)):
             return None
@@ -342,7 +347,10 @@ class Authorization:
     # ------------------------------------------------------------ decisions
 
     def _caller(self, action: str, resource: str) -> Principal | None:
-        """With the grant that relationships stand for: all else that decides goes on as with any other grant."""
+        """Return the principal, with an extra grant if relationships allow the action.
+
+        It counts like any other grant.
+        """
         principal = self._context.principal
         if principal is None or self._related is None or not self._related.allow(action, resource):
             return principal
@@ -355,7 +363,7 @@ class Authorization:
         return decision.allowed
 
     def _decide_on_address(self, operation: Operation) -> Ruling | None:
-        """None where the request may go on; else what the policies say of it, which may leave other ways in."""
+        """Return None if the request may proceed, or the policy ruling so that other ways to allow it can be tried."""
         context = self._context
         principal, bucket = context.principal, context.bucket
         if operation.signed_in_body:
@@ -392,7 +400,10 @@ class Authorization:
         return ruling
 
     def _decide_below(self, operation: Operation) -> Ruling | None:
-        """Some of the keys may name a version, which policies have an action of its own for: either will do here."""
+        """Return None if the caller may act on some keys of the bucket, or the policy ruling otherwise.
+
+        The keys may name versions, which have a separate policy action, so either action is enough.
+        """
         bucket = self._context.bucket
         ruling = SILENT
         if bucket is not None:
@@ -404,10 +415,10 @@ class Authorization:
         return ruling
 
     async def _look_further(self, operation: Operation, ruling: Ruling) -> None:
-        """What is asked only where the answer would be AccessDenied, so that it costs other requests nothing.
+        """Try the tenant's relationships and then defer to the object's ACL, or raise AccessDenied.
 
-        These are the relationships of the bucket's tenant, and then the ACL of the object. No object is looked up in
-        vain where ACLs do not count.
+        This runs only for requests that would otherwise be denied, so it adds no cost to the others. If ACLs do not
+        apply, the request is denied without looking up the object.
         """
         context = self._context
         if await self._is_related(operation, ruling):
@@ -426,7 +437,7 @@ class Authorization:
     # ------------------------------------------------------------ relationships
 
     def _relationships(self, bucket: BucketRecord) -> Related | None:
-        """None where they cannot let the caller in."""
+        """Return the request's relationship cache, or None if relationships do not apply to this caller and bucket."""
         principal, permissions = self._context.principal, self._sources.permissions
         if permissions is None or principal is None or not governs(bucket, principal):
             return None
@@ -435,26 +446,26 @@ class Authorization:
         return self._related
 
     async def learn_usable(self, buckets: Sequence[BucketRecord]) -> None:
-        """For `may_use_bucket`: of the buckets those in which relationships show the caller anything."""
+        """Find the buckets in which relationships let the caller see anything, for later use by `may_use_bucket`."""
         governed = [(bucket, related) for bucket in buckets if (related := self._relationships(bucket)) is not None]
         if governed:
             await governed[0][1].learn_buckets(bucket for bucket, _ in governed)
 
     async def listed(self, keys: Collection[str]) -> Collection[str]:
-        """Of the keys those that `visible` would have now."""
+        """Return those of the keys that relationships currently allow the caller to list."""
         bucket = self._context.bucket
         assert bucket is not None and self._related is not None, "`visible` comes from there"
         return await self._related.listed(bucket, keys)
 
     async def _learn(self, refused: Sequence[Access]) -> bool:
-        """Whether relationships allow any of what grants and policies do not. All of it is in one bucket."""
+        """Return whether relationships allow any of the refused accesses, which must all be to one bucket."""
         related = self._relationships(refused[0].bucket) if refused else None
         return related is not None and await related.learn(
             refused[0].bucket, {(access.action, access.key or "") for access in refused}
         )
 
     async def _is_related(self, operation: Operation, ruling: Ruling) -> bool:
-        """Whether relationships allow what the address names, or may allow keys of the body."""
+        """Return whether relationships allow the resource in the URL, or might allow keys in the body."""
         context = self._context
         bucket, query = context.bucket, context.request.query
         if bucket is None or ruling.effect is Effect.DENY or ruling.standing in (Standing.DENIED, Standing.CAPPED):

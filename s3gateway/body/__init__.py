@@ -1,1 +1,1 @@
-"""The request body: framing, checksums and the reader that the engine consumes."""
+"""Decodes request bodies, verifies their checksums and streams them to the storage engine."""

@@ -1,15 +1,14 @@
-"""The aws-chunked framing as a push decoder: wire bytes in, plain bytes and chunk marks out.
+"""Incrementally decodes aws-chunked framing into payload bytes and chunk boundaries.
 
-Pure: knows no socket, no clock, no key. Chunk signatures are checked by whoever holds the key, through
-`ChunkVerifier`; `ChunkSignatures` pairs the marks that the decoder leaves with the plain bytes.
+`ChunkSignatures` matches the boundaries with the payload and checks each signature through a `ChunkVerifier`, which
+holds the key. The result does not depend on how the input is split across `feed` calls. There are four formats:
 
     signed              <hex size>;chunk-signature=<64 hex>\r\n <data>\r\n ... 0;chunk-signature=<..>\r\n \r\n
     signed + trailer    ... 0;chunk-signature=<..>\r\n name:value\r\n x-amz-trailer-signature:<64 hex>\r\n \r\n
     unsigned + trailer  <hex size>\r\n <data>\r\n ... 0\r\n name:value\r\n \r\n
     unsigned            <hex size>\r\n <data>\r\n ... 0\r\n \r\n
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/API/sigv4-streaming.html and .../sigv4-streaming-trailers.html.
-What is decoded does not depend on how the wire bytes are split over `feed` calls.
+See https://docs.aws.amazon.com/AmazonS3/latest/API/sigv4-streaming.html and .../sigv4-streaming-trailers.html.
 """
 
 from __future__ import annotations
@@ -23,13 +22,13 @@ from typing import Final, Protocol
 from s3gateway.http.errors import S3Error
 
 MAX_LINE_BYTES: Final = 1024
-"""Longest chunk header or trailer line; a signed chunk header has 101 bytes, a sha256 trailer 67."""
+"""The maximum length of a chunk header or trailer line. Signed headers and SHA-256 trailers need about 100 bytes."""
 
 MAX_TRAILERS: Final = 8
-"""Trailer lines in one body; S3 defines one checksum and one signature."""
+"""The maximum number of trailer lines in a body. S3 defines one checksum and one signature."""
 
 MIN_CHUNK_BYTES: Final = 8192
-"""Every chunk but the last must have as many bytes: S3's own rule, and our bound on signatures per byte."""
+"""The minimum size of every chunk but the last. This rule of S3 also limits the number of signatures per byte."""
 
 _SIGNED_HEADER: Final = re.compile(rb"([0-9a-fA-F]{1,16});chunk-signature=([0-9a-f]{64})\r\n")
 _UNSIGNED_HEADER: Final = re.compile(rb"([0-9a-fA-F]{1,16})\r\n")
@@ -42,7 +41,7 @@ _HEADER, _DATA, _DATA_END, _TRAILERS, _DONE = range(5)
 
 
 class ChunkVerifier(Protocol):
-    """Holds the signing key and the signature before; each call advances it. False: the signature is wrong."""
+    """Verifies a chain of signatures. Each call advances the chain, or returns False for an invalid signature."""
 
     def verify_chunk(self, sha256_hex: str, signature: bytes) -> bool: ...
 
@@ -66,9 +65,10 @@ def _malformed_trailer() -> S3Error:
 
 
 class ChunkedDecoder:
-    """Decodes one body. `feed` returns plain slices; `close` says whether the body was whole.
+    """Decodes one aws-chunked body. `feed` returns payload slices, and `close` checks that the body was complete.
 
-    `marks` gains `(end offset in plain bytes, signature)` of every signed chunk, before any of its bytes is returned.
+    For each signed chunk, `(end offset in the payload, signature)` is appended to `marks` before any of its bytes are
+    returned.
     """
 
     __slots__ = (
@@ -77,7 +77,11 @@ class ChunkedDecoder:
     )  # fmt: skip
 
     def __init__(self, *, decoded_length: int, signed: bool, trailers: Collection[str] = (), trailer: bool = False):
-        """`trailers`: lower-case names that `x-amz-trailer` announced. `trailer`: the form has a trailer section."""
+        """Create a decoder.
+
+        `trailers` holds the lowercase names declared in `x-amz-trailer`, and `trailer` is whether the format has a
+        trailer section.
+        """
         self._decoded_length = decoded_length
         self._signed = signed
         self._trailers_signed = signed and trailer
@@ -98,7 +102,7 @@ class ChunkedDecoder:
         return self._state == _DONE
 
     def feed(self, data: bytes) -> list[memoryview]:
-        """The plain bytes in `data`, as slices of it. Raises `S3Error` at the first byte that is wrong."""
+        """Return the payload bytes in `data` as slices of it. Raises `S3Error` at the first framing error."""
         out: list[memoryview] = []
         view = memoryview(data)
         position, end = 0, len(data)
@@ -124,7 +128,7 @@ class ChunkedDecoder:
         return out
 
     def close(self) -> None:
-        """The wire has no more bytes."""
+        """Signal the end of the input. Raises IncompleteBody if the framing is unfinished."""
         if self._state != _DONE:
             raise _incomplete(f"it ends inside the aws-chunked framing, after {self._total - self._left} bytes")
 
@@ -197,15 +201,15 @@ class ChunkedDecoder:
         self._state = _DONE
 
     def canonical_trailer(self) -> bytes:
-        """The trailers as they were signed: `name:value\\n` each, in the order sent."""
+        """Return the trailers in their signed form, as `name:value\\n` lines in the order received."""
         return "".join(f"{name}:{value}\n" for name, value in self.trailers.items()).encode()
 
 
 class ChunkSignatures:
-    """A digest that checks each chunk's signature as soon as its last plain byte was fed.
+    """A digest that verifies each chunk's signature as soon as it has received the chunk's last byte.
 
-    It is fed like any other digest (worth a thread: it is a SHA-256 of everything); `failed` turns true at the
-    first wrong signature and stays true, `settle` checks what has no bytes: the final chunk and the trailer.
+    It computes SHA-256 over the whole payload, so it benefits from a thread. `failed` is set permanently at the first
+    invalid signature. `settle` verifies the empty final chunk and the trailer.
     """
 
     parallel = True
@@ -232,7 +236,7 @@ class ChunkSignatures:
                 self._check(signature)
 
     def settle(self) -> bool:
-        """True where every chunk and the trailer were signed rightly; call once, after the last byte."""
+        """Return whether all chunk and trailer signatures were valid. Call this once, after the last byte."""
         for _, signature in tuple(self._decoder.marks):
             self._check(signature)
         if self._decoder.trailer_signature and not self.failed:

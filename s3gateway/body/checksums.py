@@ -1,7 +1,6 @@
-"""Checksums of a body: what the request's headers announce, and the running digests that prove it.
+"""Parses and validates the checksum headers of a request.
 
-Pure: knows headers as plain strings and bytes as they come; no socket, no engine.
-Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/checking-object-integrity.html.
+See https://docs.aws.amazon.com/AmazonS3/latest/userguide/checking-object-integrity.html.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ HEADER_OF: Final = {algorithm: CHECKSUM_HEADER_PREFIX + algorithm.value for algo
 _ALGORITHM_OF_HEADER: Final = {header: algorithm for algorithm, header in HEADER_OF.items()}
 
 DEFAULT_ALGORITHM: Final = ChecksumAlgorithm.CRC64NVME
-"""What S3 computes on its own where the client sent no checksum."""
+"""The checksum that S3 computes if the client sends none."""
 
 FULL_OBJECT_ALGORITHMS: Final = frozenset(
     (ChecksumAlgorithm.CRC32, ChecksumAlgorithm.CRC32C, ChecksumAlgorithm.CRC64NVME)
@@ -44,7 +43,7 @@ def encode_checksum(digest: bytes) -> str:
 
 
 def is_checksum_value(algorithm: ChecksumAlgorithm, value: str) -> bool:
-    """Whether `value` is canonical base64 of as many bytes as the algorithm has."""
+    """Return whether `value` is strict base64 of the algorithm's digest length."""
     return _decoded_length(value) == DIGEST_BYTES[algorithm]
 
 
@@ -57,7 +56,7 @@ def _decoded_length(value: str) -> int:
 
 @dataclass(frozen=True, slots=True)
 class AnnouncedChecksum:
-    """What the client promises: a value in the headers, or (value "") one in the trailer."""
+    """A checksum declared by the client. `value` is "" if it will arrive in the trailer."""
 
     algorithm: ChecksumAlgorithm
     value: str = ""
@@ -68,7 +67,7 @@ class AnnouncedChecksum:
 
 
 def parse_algorithm(value: str) -> ChecksumAlgorithm:
-    """`x-amz-checksum-algorithm` or `x-amz-sdk-checksum-algorithm`, in any case of letters."""
+    """Parse the value of `x-amz-checksum-algorithm` or `x-amz-sdk-checksum-algorithm`, ignoring case."""
     try:
         return ChecksumAlgorithm(value.lower())
     except ValueError:
@@ -82,10 +81,10 @@ def parse_algorithm(value: str) -> ChecksumAlgorithm:
 def announced_checksum(
     values: dict[str, str], *, trailer_header: str = "", sdk_algorithm: str = ""
 ) -> AnnouncedChecksum | None:
-    """The one checksum that a request announces, or None.
+    """Return the checksum that a request declares, or None.
 
-    `values`: the `x-amz-checksum-*` headers as sent (lower-case names), without -type, -algorithm, -mode.
-    Raises `S3Error` where several, an unknown one, or a malformed one is announced.
+    `values` holds the `x-amz-checksum-*` headers by lowercase name, excluding -type, -algorithm and -mode. Raises
+    `S3Error` for multiple, unknown or malformed checksums.
     """
     if not values and not trailer_header and not sdk_algorithm:
         return None
@@ -128,7 +127,7 @@ def _invalid_value(header: str) -> S3Error:
 
 
 def parse_content_md5(value: str) -> bytes:
-    """The 16 bytes of a Content-MD5 header; `InvalidDigest` where it is not base64 of 16 bytes."""
+    """Decode a Content-MD5 header. Raises `InvalidDigest` unless it is 16 bytes in base64."""
     try:
         digest = binascii.a2b_base64(value, strict_mode=True)
     except (binascii.Error, ValueError):
@@ -139,7 +138,7 @@ def parse_content_md5(value: str) -> bytes:
 
 
 def upload_checksum(algorithm_header: str, type_header: str) -> tuple[ChecksumAlgorithm, ChecksumType] | None:
-    """Algorithm and type of a multipart upload from `x-amz-checksum-algorithm` and `-type`; None if not asked for."""
+    """Parse the checksum algorithm and type headers of a multipart upload, or return None if both are absent."""
     kind: ChecksumType | None = None
     if type_header:
         try:
@@ -166,7 +165,7 @@ def upload_checksum(algorithm_header: str, type_header: str) -> tuple[ChecksumAl
 
 
 def parse_object_checksum(header: str, value: str, kind: ChecksumType | None) -> Checksum:
-    """A checksum of a whole multipart object as CompleteMultipartUpload announces it; composites end in `-N`."""
+    """Parse the whole-object checksum of CompleteMultipartUpload. A composite checksum ends in `-N`."""
     algorithm = _ALGORITHM_OF_HEADER.get(header)
     if algorithm is None:
         raise S3Error("InvalidRequest", "The algorithm type you specified in x-amz-checksum- header is invalid.")

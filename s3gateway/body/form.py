@@ -1,7 +1,6 @@
-"""`UploadForm`: a browser's `multipart/form-data`: the fields before the file, then the file's bytes as they come.
+"""Parses a browser's `multipart/form-data` upload, collecting the leading fields and then streaming the file.
 
-Whatever follows the file is read to its end and ignored, as S3 does: a form that broke off stores nothing.
-Must not know: what the fields mean.
+As in S3, anything after the file is read and ignored, so a truncated form stores nothing.
 """
 
 from __future__ import annotations
@@ -17,14 +16,17 @@ from s3gateway.http.request import header_text, text_as_sent
 from s3gateway.http.stream import PieceSource
 
 MAX_FIELD_BYTES: Final = 20 * 1024
-"""Of all that comes before the file, and of all that comes after it, as AWS has it."""
+"""AWS's limit on the form data before the file. It applies separately to the data after the file."""
 _FORM_TYPE: Final = b"multipart/form-data"
 _FILE: Final = "file"
 _PATH: Final = re.compile(r".*[/\\]", re.DOTALL)
 
 
 def form_boundary(content_type: bytes) -> bytes:
-    """Raises PreconditionFailed where the body is no form, MalformedPOSTRequest where nothing parts its fields."""
+    """Return the multipart boundary from a Content-Type header.
+
+    Raises PreconditionFailed if the body is not a form, and MalformedPOSTRequest if the boundary is missing.
+    """
     kind, options = parse_options_header(content_type.decode("latin-1"))
     if kind != _FORM_TYPE:
         raise S3Error(
@@ -37,16 +39,16 @@ def form_boundary(content_type: bytes) -> bytes:
 
 
 class UploadForm:
-    """`await open()` reads the fields, then `await read()` gives pieces of the file and b"" once all has come.
+    """A streaming upload form. `open()` reads the fields, and `read()` then returns the file's data, ending with b"".
 
-    `fields`: by lower-case name, values as sent, blanks at their ends too; those of repeated ones are joined by commas.
-    Raises S3Error for what is no such form.
+    `fields` maps lowercase names to untrimmed values. The values of a repeated field are joined with commas. Both
+    methods raise `S3Error` for a malformed form.
     """
 
     def __init__(self, source: PieceSource, boundary: bytes) -> None:
         self.fields: dict[str, str] = {}
         self.file_name = ""
-        """Without the path that some browsers send with it."""
+        """The name of the uploaded file, without the path that some browsers include."""
         self._source = source
         try:
             self._parser = MultipartParser(
@@ -75,14 +77,14 @@ class UploadForm:
         self._begin_part()
 
     async def open(self) -> None:
-        """Reads until the file begins. Raises IncorrectNumberOfFilesInPostRequest where none does."""
+        """Read up to the start of the file. Raises IncorrectNumberOfFilesInPostRequest if there is no file."""
         while not self._file_begun:
             await self._advance()
             if self._ended and not self._file_begun:
                 raise S3Error("IncorrectNumberOfFilesInPostRequest")
 
     def bound(self, least_bytes: int, most_bytes: int | None) -> None:
-        """From now on `read` raises EntityTooSmall or EntityTooLarge where the file is outside of these."""
+        """Set the file size limits outside of which `read` raises EntityTooSmall or EntityTooLarge."""
         self._bounds = least_bytes, most_bytes
 
     async def read(self) -> bytes:

@@ -1,8 +1,8 @@
-"""`RequestBody`: the plain bytes of a request, in order, once, and the proof that they are what the client sent.
+"""Streams a request's payload and verifies that it matches what the client sent.
 
-Implements `dataplane.ports.Body` over `RequestStream`: takes aws-chunked framing off, holds the announced length,
-names the digests that the consumer must feed, and compares everything in `finish`. Until `finish` returned, nothing of
-the body may be committed. Time is watched by the stream's owner. Must not know: operations, how a caller was verified.
+`RequestBody` implements `dataplane.ports.Body` on top of `RequestStream`. It removes aws-chunked framing, enforces the
+declared length, provides the digests that the consumer must update, and compares them in `finish`. No part of the body
+may be committed until `finish` has returned. The stream's owner enforces timeouts.
 """
 
 from __future__ import annotations
@@ -37,9 +37,10 @@ _MAX_LENGTH_DIGITS: Final = 18
 
 
 class RequestBody:
-    """One body. `expect_object` or `read_all` first says what it is for; `digests` alone means an object.
+    """A request body that can be read once.
 
-    `delimited`: the transport says where the body ends, so that its length need not be announced.
+    Call `expect_object` for object data or `read_all` for a document. Accessing `digests` first implies object data.
+    `delimited` means that the transport marks the end of the body, so no length has to be declared.
     """
 
     __slots__ = (
@@ -86,7 +87,7 @@ class RequestBody:
 
     @property
     def vouched_for(self) -> bool:
-        """Whether anything will prove that the bytes are the client's: a digest, a checksum or a signature of them."""
+        """Whether a digest, checksum or signature protects the body's integrity."""
         return bool(self._content_md5) or self._announced is not None or self._payload.kind is not PayloadKind.UNSIGNED
 
     # ------------------------------------------------------------ what it is for
@@ -94,10 +95,10 @@ class RequestBody:
     def expect_object(
         self, stored: ChecksumAlgorithm | None = None, default: ChecksumAlgorithm | None = DEFAULT_ALGORITHM
     ) -> None:
-        """The body is an object or a part: MD5 makes its ETag, and one checksum is kept.
+        """Prepare to read an object or part, computing an MD5 for its ETag and one checksum to store.
 
-        `stored`: the checksum to keep, whatever the client sent; without it the client's, or `default`.
-        Raises `MissingContentLength`, `EntityTooLarge`.
+        The checksum algorithm is `stored` if given, otherwise the client's, otherwise `default`. Raises
+        `MissingContentLength` or `EntityTooLarge`.
         """
         if self.length is None:
             if not self._delimited:
@@ -109,7 +110,7 @@ class RequestBody:
         self._choose_digests()
 
     async def read_all(self, limit_bytes: int) -> bytes:
-        """The whole body, at most `limit_bytes`, verified: for documents."""
+        """Read, verify and return a whole document of at most `limit_bytes`."""
         if self.length is not None and self.length > limit_bytes:
             raise S3Error("MaxMessageLengthExceeded", fields={"MaxMessageLengthBytes": str(limit_bytes)})
         if self._content_md5:
@@ -158,7 +159,7 @@ class RequestBody:
         return self._digests
 
     async def pieces(self) -> AsyncIterator[bytes]:
-        """Plain bytes as they come. Raises `S3Error` where framing, length or a chunk's signature is wrong."""
+        """Yield the payload as it arrives. Raises `S3Error` for invalid framing, length or chunk signatures."""
         if self._digests is None:
             self.expect_object()
         read, length, decoder = self._stream.read, self.length, self._decoder
@@ -184,7 +185,7 @@ class RequestBody:
         self._ended = True
 
     def finish(self) -> RequestBody:
-        """Compares all that was announced; the answer has `md5_hex` and `checksum`. Raises `S3Error`."""
+        """Verify all declared digests, or raise `S3Error`. The result provides `md5_hex` and `checksum`."""
         if not self._ended:
             raise self._wrong_length()
         if self._signatures is not None and not self._signatures.settle():
@@ -219,13 +220,13 @@ class RequestBody:
 
     @property
     def checksum(self) -> Checksum | None:
-        """The checksum to keep, once `finish` has returned."""
+        """The checksum to store, available after `finish` has returned."""
         return self._checksum
 
     # ------------------------------------------------------------ comparing
 
     def announced_value(self) -> Checksum | None:
-        """What the client announced, proven; once `finish` has returned."""
+        """Return the verified checksum that the client declared, if any. Call this after `finish`."""
         if self._announced is None:
             return None
         algorithm = self._announced.algorithm
@@ -262,10 +263,10 @@ def open_body(
     *,
     checksum_headers: bool = True,
 ) -> RequestBody:
-    """The body of `request`, nothing read yet. Raises `S3Error` where its headers contradict each other.
+    """Return the request's unread body. Raises `S3Error` if the headers contradict each other.
 
-    `checksum_headers` is False where x-amz-checksum-* speak of something else than this body
-    (CompleteMultipartUpload: of the finished object).
+    Pass `checksum_headers=False` if the x-amz-checksum-* headers do not describe this body. In CompleteMultipartUpload,
+    they describe the finished object.
     """
     headers = request.headers
     values = _checksum_values(headers) if checksum_headers else {}
@@ -329,10 +330,11 @@ def _content_md5(headers: Mapping[bytes, bytes]) -> bytes:
 
 
 def _is_framed(request: S3Request, payload: PayloadAuthentication) -> bool:
-    """Whether the body is in aws-chunked framing. Raises InvalidRequest where the headers leave it open.
+    """Return whether the body uses aws-chunked framing. Raises InvalidRequest if the headers are ambiguous.
 
-    The payload's kind says so. Elsewhere two lengths do, since frames are longer than what is in them; some clients
-    announce both for a plain body. What a presigned URL says of it is its signer's guess: others send the body.
+    A streaming payload kind is decisive. Otherwise the decoded length is compared with Content-Length, because framing
+    adds bytes and some clients send both headers for a plain body. Parameters of a presigned URL do not imply framing,
+    since the URL's signer does not send the body.
     """
     if payload.kind.chunked:
         return True

@@ -1,7 +1,7 @@
-"""The headers that the pax records of a tar entry set for its object, in minio-go's format. Pure.
+"""Converts the pax records of a tar entry, in minio-go's format, to headers for the entry's object.
 
-A record is part of the request's body, which no proxy can filter. It may therefore describe the object, but never the
-request: its address, its transport, its signature or its operation.
+Records are part of the request body, so a proxy cannot filter them. They may therefore describe the object, but never
+the request's address, transport, signature or operation.
 """
 
 from __future__ import annotations

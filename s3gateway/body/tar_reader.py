@@ -1,7 +1,6 @@
-"""`TarReader`: the entries of a tar archive, one after the other, in bounded memory while the bytes come.
+"""Reads the entries of a streamed ustar, GNU or pax archive in bounded memory.
 
-Headers of ustar, GNU and pax archives. Must not know: what becomes of an entry, or what the archive was packed with.
-Source: POSIX.1-2017, pax, "pax Interchange Format"; GNU tar's manual, "Basic Tar Format".
+See "pax Interchange Format" in POSIX.1-2017 and "Basic Tar Format" in the GNU tar manual.
 """
 
 from __future__ import annotations
@@ -16,12 +15,12 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.stream import PieceSource
 
 MAX_RECORDS_BYTES: Final = 64 * 1024
-"""Of one extended header: a key has 1,024 bytes, metadata some thousand."""
+"""The maximum size of an extended header. A key needs up to 1,024 bytes, and metadata a few thousand."""
 
 _BLOCK: Final = tarfile.BLOCKSIZE
 _END: Final = bytes(_BLOCK)
 _MAX_EXTENSIONS: Final = 16
-"""Extended headers before one entry; archivers write two at most."""
+"""The limit on extended headers before one entry. Archivers write at most two."""
 
 _NUMBER: Final = rb"[0-7]{7}[\0 ]"
 _USUAL: Final = re.compile(
@@ -29,7 +28,7 @@ _USUAL: Final = re.compile(
     rb"(?:%b|\0{8}){2}(?P<prefix>.{155}).{12}" % (_NUMBER, _NUMBER),
     re.DOTALL,
 )
-"""Headers of files and of records, as archivers write them. `tarfile` reads whatever differs, in ten times the time."""
+"""Matches the usual form of file and pax headers. Others are parsed by `tarfile`, which is ten times slower."""
 _HALF: Final = _BLOCK // 2
 
 _FILES: Final = frozenset((tarfile.REGTYPE, tarfile.AREGTYPE, tarfile.CONTTYPE))
@@ -53,28 +52,29 @@ class TarEntry(NamedTuple):
     size: int
     folder: bool
     special: str
-    """What it is where it is neither file nor folder: "a symbolic link" ...; else ""."""
+    """A description such as "a symbolic link" if the entry is neither a file nor a folder, otherwise ""."""
     records: Mapping[str, str]
-    """Of its extended headers."""
+    """The records from the entry's extended headers."""
 
 
 class TarReader:
-    """`await next_entry()`, then `await read()` until b"": a `PieceSource` of that entry; what is not read is skipped.
+    """A streaming tar reader that acts as a `PieceSource` for its current entry.
 
-    Raises S3Error for what is no tar, or ends too soon; `failed` is true then: no entry can follow.
+    Call `next_entry()`, and then `read()` until it returns b"". Unread data is skipped. A malformed or truncated
+    archive raises `S3Error` and sets `failed`, after which no more entries can be read.
     """
 
     def __init__(self, source: PieceSource) -> None:
         self._source = source
         self._piece = memoryview(b"")
         self._left = 0
-        """Bytes of the current entry that were not read yet."""
+        """The number of unread bytes in the current entry."""
         self._padding = 0
         self._global: dict[str, str] = {}
         self.failed = False
 
     async def next_entry(self) -> TarEntry | None:
-        """None at the end of the archive."""
+        """Advance to the next entry and return it, or return None at the end of the archive."""
         while await self.read():
             pass
         await self._take(self._padding)
@@ -108,7 +108,7 @@ class TarReader:
         return bytes(piece)
 
     async def rest(self) -> bytes:
-        """All that was not read yet, at once: of a small entry."""
+        """Return all unread data of the current entry. Use this only for small entries."""
         count, self._left = self._left, 0
         return await self._take(count)
 
@@ -146,7 +146,7 @@ class TarReader:
         return (await self._take(info.size + -info.size % _BLOCK))[: info.size]
 
     def _parse_records(self, data: bytes) -> dict[str, str]:
-        """`<length> <name>=<value>\\n` each, where the length is that of all of it."""
+        """Parse pax records of the form `<length> <name>=<value>\\n`. The length covers the whole record."""
         if (plain := _plain_records(data)) is not None:
             return plain
         records = {}
@@ -170,7 +170,7 @@ class TarReader:
             raise self._fault(f"global headers have more than {MAX_RECORDS_BYTES} bytes")
 
     async def _take(self, count: int, *, may_end: bool = False) -> bytes:
-        """So many bytes; b"" at the end where `may_end`."""
+        """Read exactly `count` bytes. With `may_end`, return b"" if the input has already ended."""
         if count <= len(self._piece):
             whole, self._piece = self._piece[:count], self._piece[count:]
             return bytes(whole)
@@ -199,7 +199,7 @@ class TarReader:
 
 
 def _usual_header(block: bytes) -> _Header | None:
-    """None where it takes a closer look."""
+    """Parse a header of the usual form, or return None if it needs the full parser."""
     found = _USUAL.fullmatch(block)
     if found is None:
         return None
@@ -220,7 +220,7 @@ def _any_header(block: bytes) -> _Header:
 
 
 def _plain_records(data: bytes) -> dict[str, str] | None:
-    """Records of one line in ASCII each, as most are; None where any is not."""
+    """Parse pax records in the common case that each is one ASCII line, or return None otherwise."""
     if not data.isascii():
         return None
     records = {}

@@ -1,7 +1,4 @@
-"""`UnpackedSource`: the plain bytes of a body that may be compressed, a bounded piece at a time.
-
-What it is compressed with is told by its first bytes. Must not know: what the plain bytes are.
-"""
+"""Detects a body's compression from its first bytes and decompresses it in bounded pieces."""
 
 from __future__ import annotations
 
@@ -14,13 +11,13 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.stream import PieceSource
 
 PIECE_BYTES: Final = 256 * 1024
-"""Most that one step makes, whatever a few bytes may unpack to."""
+"""The maximum output of one decompression step, regardless of the compression ratio."""
 
 STEP_BYTES: Final = 32 * 1024
-"""Most that one step is given: what follows the end of a compressed stream is copied."""
+"""The maximum input of one decompression step. It limits the data that is copied after the end of a stream."""
 
 MAX_STREAMS: Final = 65_536
-"""Compressed streams one after the other: pbzip2 writes one for each 900 KB, and empty ones cost time for nothing."""
+"""The maximum number of concatenated streams. pbzip2 writes one per 900 KB, and empty streams waste CPU time."""
 
 _MAGIC_BYTES: Final = 4
 _REFUSED: Final = {
@@ -33,7 +30,7 @@ _REFUSED: Final = {
 
 
 class _Gzip:
-    """`zlib` in the manner of `bz2.BZ2Decompressor`."""
+    """A gzip decompressor with the interface of `bz2.BZ2Decompressor`."""
 
     def __init__(self) -> None:
         self._inner = zlib.decompressobj(zlib.MAX_WBITS | 16)
@@ -58,13 +55,16 @@ class _Gzip:
 
 
 class UnpackedSource:
-    """A `PieceSource`. Raises InvalidRequest for what cannot be unpacked, EntityTooLarge above `max_bytes`."""
+    """A `PieceSource` that decompresses gzip or bzip2 and passes plain data through.
+
+    Raises InvalidRequest for unsupported or damaged input, and EntityTooLarge if the output exceeds `max_bytes`.
+    """
 
     def __init__(self, source: PieceSource, max_bytes: int) -> None:
         self._source = source
         self._max_bytes = max_bytes
         self._rest = b""
-        """What followed the end of a compressed stream."""
+        """The input left over after the end of a compressed stream."""
         self._head = memoryview(b"")
         self._streams = 0
         self._kind: type[_Gzip] | type[bz2.BZ2Decompressor] | None = None
@@ -138,7 +138,7 @@ class UnpackedSource:
         return plain
 
     def _next_stream(self) -> _Gzip | bz2.BZ2Decompressor:
-        """Another one may follow each, as pbzip2 writes them."""
+        """Create the decompressor for the next stream. Tools such as pbzip2 concatenate several streams."""
         assert self._kind is not None
         self._streams += 1
         if self._streams > MAX_STREAMS:

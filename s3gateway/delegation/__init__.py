@@ -1,1 +1,1 @@
-"""Reads and writes that the node makes on somebody's behalf, taken through the steps of S3 requests."""
+"""Runs background reads and writes on behalf of a principal, with the same checks as S3 requests."""

@@ -1,4 +1,4 @@
-"""`DelegatedCalls` presents background work to the gateway's steps as a request of the principal who ordered it."""
+"""Presents background work to the gateway as requests from the principal that ordered it."""
 
 from __future__ import annotations
 
@@ -32,7 +32,10 @@ USER_AGENT: Final = b"Anvil-background-work"
 """Identifies delegated operations in access logs and for `aws:UserAgent`."""
 _OPERATIONS: Final = {row.name: row for row in OPERATIONS}
 _SIGNATURE: Final = Signature(IN_HEADER, ALGORITHM, payload_hash=EMPTY_SHA256.encode())
-"""Background work sends no signature that could leak or be replayed, so policies against weak ones do not stop it."""
+"""The signature attributed to background work.
+
+No signature is sent that could leak or be replayed, so policies against weak signatures should not block the work.
+"""
 _NO_HEADERS: Final[Mapping[bytes, bytes]] = {}
 
 
@@ -76,7 +79,7 @@ class DelegatedCalls:
         *,
         size: int = 0,
     ) -> AsyncIterator[Call]:
-        """Like `checking`, but a success is logged too. `size` is the number of bytes that are written."""
+        """Yield a call as `checking` does, but log a success too. `size` is the number of bytes written."""
         logs, outcome = self.services.access_logs, Outcome()
         async with self.checking(operation, bucket, key, headers) as call:
             yield call

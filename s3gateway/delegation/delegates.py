@@ -22,7 +22,7 @@ from s3gateway.services import Services
 
 
 class Identities(Protocol):
-    """Looks up by id what mandates and stored work refer to. None means deleted or disabled."""
+    """Looks up the apps, roles and buckets that mandates and stored work refer to. None means deleted or disabled."""
 
     async def app(self, app_id: int) -> Principal | None: ...
 
@@ -80,7 +80,7 @@ class GatewayDelegates:
 
 
 class GatewayDelegate:
-    """See `dataplane.objects.delegation.Delegate` for the meaning of each method."""
+    """Performs operations on behalf of one principal. `dataplane.objects.delegation.Delegate` documents the methods."""
 
     def __init__(self, calls: DelegatedCalls) -> None:
         self._calls = calls

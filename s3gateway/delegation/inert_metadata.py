@@ -1,4 +1,4 @@
-"""Renames the metadata on which a replica's destination would act, with rights that the original's writer lacks."""
+"""Renames replica metadata that would make the destination act with permissions that the original writer lacks."""
 
 from __future__ import annotations
 
@@ -16,9 +16,10 @@ INERT: Final = "anvil-inert-"
 async def inert_metadata(
     bucket: BucketRecord, source: ObjectVersion, is_replicated: IsReplicated, *, remote: bool
 ) -> tuple[dict[str, str], list[str]]:
-    """Return the replica's metadata, and a sentence for each name that was changed.
+    """Return the replica's metadata and a note for each renamed entry.
 
-    A link stays a link only if its target is replicated too. Other keys of the destination are not the writer's.
+    A link remains a link only if its target is also replicated, because the writer has no rights to other keys in the
+    destination.
     """
     commands = [EXTRACT_METADATA] if remote and EXTRACT_METADATA in source.user_metadata else []
     if is_link(source) and not await _has_replicated_target(bucket, source, is_replicated):

@@ -1,4 +1,4 @@
-"""The rules for replicas in this region: who may write them, and what they keep of their original."""
+"""Authorizes and writes replicas in this region, and determines which attributes they inherit."""
 
 from __future__ import annotations
 
@@ -78,9 +78,10 @@ async def put_replica(
 async def require_no_personal_deny(
     calls: DelegatedCalls, call: Call, policy_action: str, tags: Mapping[str, str]
 ) -> None:
-    """Raise if a Deny of the ordinary write singles out the rule's author.
+    """Raise AccessDenied if a policy denies the ordinary write specifically to the replication rule's author.
 
-    A Deny that also meets an anonymous caller does not count. It makes a bucket read-only or demands a header.
+    A Deny that also applies to anonymous callers is ignored, since it serves to make the bucket read-only or to require
+    a header.
     """
     access = _access(call, actions.OBJECT_WRITE, policy_action, Known(request_tags=tags))
     if calls.mandate.mandator is Mandator.BUCKET_OWNER or not call.authorization.denies(access):
@@ -115,7 +116,10 @@ async def put_marker(call: Call, version_id: str) -> None:
 async def update_replica(
     calls: DelegatedCalls, source: ObjectVersion, bucket: BucketRecord, version_id: str
 ) -> list[str]:
-    """Make each change as an operation of its own, so that a refused one does not hold back a new protection."""
+    """Update a replica's legal hold, retention, ACL and tags, and return notes on anything omitted.
+
+    Each change is a separate operation, so that a denied one does not block a new protection.
+    """
     async with calls.checking("PutObject", bucket, source.key) as call:
         await _require(call, actions.OBJECT_WRITE, _WRITE, Known(request_tags=source.tags))
         replica = await call.objects.head(bucket, source.key, version_id)
@@ -137,7 +141,7 @@ async def update_replica(
 async def _attributes(
     call: Call, source: ObjectVersion, owner: str, replica: ObjectVersion | None = None
 ) -> tuple[ObjectAttributes, list[str]]:
-    """Return what a replica keeps of `source` under the destination's rules, and what it does not keep."""
+    """Return the attributes of `source` that the destination permits for a replica, and notes on those omitted."""
     bucket, omitted = call.bucket, []
     has_lock = (await call.objects.bucket_state(bucket)).object_lock
     retained = _retention(source) is not None
@@ -221,7 +225,7 @@ async def _update_tags(call: Call, replica: ObjectVersion, wanted: ObjectAttribu
 
 
 def _retention(version: ObjectVersion | ObjectAttributes) -> Retention | None:
-    """Return the retention that still binds."""
+    """Return the version's retention, or None if it has none or it has expired."""
     until = version.retain_until
     if not version.lock_mode or until is None or until <= datetime.now(UTC):
         return None
@@ -240,7 +244,11 @@ async def _require(call: Call, action: str, policy_action: str, known: Known) ->
 
 
 async def _require_to_loosen(call: Call, replica: ObjectVersion, action: str, policy_action: str) -> None:
-    """As on AWS, `s3:ReplicateObject` covers the change. Grants need `action`, and a Deny of `policy_action` counts."""
+    """Authorize a change that weakens a replica's protection.
+
+    As on AWS, `s3:ReplicateObject` covers it in policies. Grants must allow `action`, and a Deny of `policy_action`
+    applies.
+    """
     known = Known(replica.version_id, existing_tags=replica.tags)
     await _require(call, action, _WRITE, known)
     _require_no_deny(call, action, policy_action, known)

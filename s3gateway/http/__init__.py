@@ -1,1 +1,1 @@
-"""HTTP as S3 uses it: heads, headers, ranges, preconditions, streams, errors."""
+"""The HTTP layer of the S3 API: requests, headers, ranges, preconditions, streams and errors."""

@@ -1,4 +1,4 @@
-"""From where does a request come, and did it come by TLS? Proxies are believed where they are known. Pure."""
+"""Determines a client's address and whether it used TLS, trusting forwarding headers only from known proxies."""
 
 from __future__ import annotations
 
@@ -16,16 +16,17 @@ FORWARDED: Final = (_FORWARDED_FOR, _FORWARDED_PROTOCOL, b"forwarded")
 
 
 class Origin(NamedTuple):
-    """None: it cannot be known."""
+    """A client's IP address and whether it used TLS. A field is None if it cannot be determined."""
 
     address: str | None
     secure: bool | None
 
 
 def origin_of(request: S3Request, proxies: Sequence[Network]) -> Origin:
-    """`proxies`: those whose word counts. Others may say what they like, or pass on what a client made up.
+    """Return the origin of a request.
 
-    The nearest address that is no known proxy is the client's: what stands before it in the header is hearsay.
+    Only `proxies` are trusted, since other peers can forge forwarding headers or pass on forged ones. The client is the
+    nearest address that is not a trusted proxy. Earlier entries of the header are ignored.
     """
     peer = _address(request.client_host)
     headers = request.headers
@@ -45,7 +46,7 @@ def origin_of(request: S3Request, proxies: Sequence[Network]) -> Origin:
 
 
 def scheme_of_client(request: S3Request) -> str:
-    """Of the URL that the client used, by the word of any proxy: only for URLs in the reply to this client."""
+    """Return the client's URL scheme as reported by any proxy. Use it only for URLs sent back to the same client."""
     said = (request.header(_FORWARDED_PROTOCOL) or request.scheme).partition(",")[0]
     return "https" if said.strip().lower() == "https" else "http"
 

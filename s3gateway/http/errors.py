@@ -1,7 +1,7 @@
-"""S3's error table: code -> HTTP status and default message, and `S3Error`, the one exception the wire knows. Pure.
+"""Defines `S3Error` and the HTTP status and default message of each S3 error code.
 
-Codes, statuses and messages are AWS's (https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html and
-what the service really answers). Codes of our own are marked. Must not know: domain errors (see `error_map.py`).
+Codes, statuses and messages follow https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html and the actual
+responses of AWS. Codes specific to Anvil are marked. `error_map.py` translates domain errors.
 """
 
 from __future__ import annotations
@@ -200,14 +200,14 @@ _TABLE: dict[str, ErrorKind] = {
 _TABLE |= {code: ErrorKind(400, message) for code, message in SELECT_MESSAGES.items()}
 
 ERRORS: Mapping[str, ErrorKind] = MappingProxyType(_TABLE)
-"""Every code this gateway can answer."""
+"""All error codes that the gateway can return."""
 
 
 class S3Error(Exception):
-    """A refusal or failure as the client will see it.
+    """An error to be sent to the client.
 
-    `fields` become elements after Code and Message, in order; `headers` are added to the reply. A code that is not in
-    the table is a programming error and raises KeyError here, not at the client.
+    `fields` become XML elements after Code and Message, in order. `headers` are added to the response. A code that is
+    not in the table is a programming error, so the constructor raises `KeyError`.
     """
 
     def __init__(
@@ -228,22 +228,22 @@ class S3Error(Exception):
 
 
 def invalid_argument(name: str, value: str, message: str = "") -> S3Error:
-    """The usual 400 that names the header or query parameter at fault."""
+    """Build a 400 InvalidArgument error that names the offending header or query parameter."""
     return S3Error("InvalidArgument", message, fields={"ArgumentName": name, "ArgumentValue": value})
 
 
 def not_implemented(what: str) -> S3Error:
-    """501 for an operation or a header of S3 that this store does not serve, by name."""
+    """Build a 501 error that names an unsupported S3 operation or header."""
     return S3Error("NotImplemented", f"{what} is not implemented by this store.", fields={"Header": what})
 
 
 def no_object_lock() -> S3Error:
-    """What asks for a lock where the bucket has none."""
+    """Build the error for a request that needs Object Lock in a bucket that does not have it enabled."""
     return S3Error("InvalidRequest", "Bucket is missing Object Lock Configuration")
 
 
 def sealed_object() -> S3Error:
-    """A read without the client's key of what was encrypted with it."""
+    """Build the error for reading an SSE-C object without the customer's key."""
     return S3Error(
         "InvalidRequest",
         "The object was stored using a form of Server Side Encryption. The correct parameters must be provided to "

@@ -1,7 +1,4 @@
-"""Header values in S3's forms: dates, user metadata, version ids, content headers. Pure.
-
-Shared by the handlers; knows no operation and no status.
-"""
+"""Parses and formats S3 header values: dates, user metadata, version IDs and content headers."""
 
 from __future__ import annotations
 
@@ -26,7 +23,7 @@ USER_METADATA_PREFIX: Final = b"x-amz-meta-"
 _USER_METADATA_PREFIX_BYTES: Final = len(USER_METADATA_PREFIX)
 
 EXTRACT_METADATA: Final = "snowball-auto-extract"
-"""With the value `true` this is no metadata: it asks PutObject to unpack an archive."""
+"""The metadata name that makes PutObject unpack an archive if its value is `true`. It is not stored in that case."""
 _TOKEN: Final = re.compile(rb"[!#$%&'*+\-.^_`|~0-9A-Za-z]+")
 
 _CONTENT_HEADERS: Final = (
@@ -40,7 +37,7 @@ _CONTENT_HEADERS: Final = (
 )
 
 DEFAULT_CONTENT_TYPE: Final = "binary/octet-stream"
-"""What S3 answers for an object that was stored without a type."""
+"""The content type that S3 reports for an object stored without one."""
 
 _DEFAULT_CONTENT_TYPE_HEADER: Final = (b"content-type", DEFAULT_CONTENT_TYPE.encode())
 DEFAULT_CONTENT_TYPE_LINES: Final = (_DEFAULT_CONTENT_TYPE_HEADER,)
@@ -51,7 +48,10 @@ _ENCODED_WORDS: Final = re.compile(
 _CHARSETS: Final = frozenset(
     ("utf-8", "utf8", "us-ascii", "ascii", "iso-8859-1", "latin-1", "latin1", "iso-8859-15", "windows-1252")
 )
-"""Of encoded words. Python knows others that run programs of their own (punycode) or make lone surrogates (utf-7)."""
+"""The charsets accepted in RFC 2047 encoded words.
+
+Some of Python's other codecs run their own algorithms (punycode) or produce lone surrogates (utf-7).
+"""
 _UNSENDABLE: Final = re.compile(r"[^\x20-\x7e]")
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 _ISO_DATE: Final = re.compile(r"\d{4}-\d{2}-\d{2}T")
@@ -63,12 +63,12 @@ def _http_date_of(epoch_seconds: int) -> bytes:
 
 
 def http_date(moment: datetime) -> bytes:
-    """`Fri, 20 Nov 2026 07:00:00 GMT`; fractions of a second are cut off."""
+    """Format an HTTP date such as `Fri, 20 Nov 2026 07:00:00 GMT`, truncating fractions of a second."""
     return _http_date_of(int(moment.timestamp()))
 
 
 def iso_date(moment: datetime) -> str:
-    """`2026-11-20T07:00:00.000Z`, as S3's documents have it."""
+    """Format a timestamp for an S3 XML document, such as `2026-11-20T07:00:00.000Z`."""
     utc = moment.astimezone(UTC)
     return f"{utc:%Y-%m-%dT%H:%M:%S}.{utc.microsecond // 1000:03d}Z"
 
@@ -79,12 +79,12 @@ def _iso_date_of(epoch_seconds: int) -> str:
 
 
 def written_date(moment: datetime) -> str:
-    """When something was written, as documents say it: to the second, like the Last-Modified of the same object."""
+    """Format a modification time for an XML document, truncated to seconds to match the Last-Modified header."""
     return _iso_date_of(int(moment.timestamp()))
 
 
 def parse_http_date(value: str) -> datetime | None:
-    """An HTTP date (any of RFC 9110's forms) or an ISO 8601 one; None if it is neither."""
+    """Parse a date in any RFC 9110 format or in ISO 8601, or return None if it is invalid."""
     try:
         moment = datetime.fromisoformat(value) if _ISO_DATE.match(value) else parsedate_to_datetime(value)
         return moment.replace(tzinfo=UTC) if moment.tzinfo is None else moment.astimezone(UTC)
@@ -101,13 +101,13 @@ def version_text(version_id: str) -> str:
 
 
 def named_version(request: S3Request) -> str | None:
-    """The version that the query names, as it is stored; None where it names none."""
+    """Return the query's `versionId` in its stored form, or None if the query has none."""
     query = request.query
     return parse_version_id(query.get("versionId")) if "versionId" in query else None
 
 
 def parse_version_id(value: str) -> str:
-    """The stored id of what a client calls `null` or by its id; an empty one is refused as S3 does."""
+    """Convert a client's version ID, which may be `null`, to its stored form. As in S3, an empty ID is rejected."""
     if not value:
         raise invalid_argument("versionId", "", "Version id cannot be the empty string")
     return NULL_VERSION if value == "null" else value
@@ -129,10 +129,11 @@ def etag_header(etag: str) -> bytes:
 
 
 def user_metadata(headers: Mapping[bytes, bytes], limit_bytes: int) -> dict[str, str]:
-    """The `x-amz-meta-*` headers, names without the prefix; RFC 2047 words are decoded as S3 does.
+    """Return the `x-amz-meta-*` headers without their prefix, decoding RFC 2047 words as S3 does.
 
-    The request to unpack an archive is never stored: a tool that copies the object would send it to another store.
-    Raises `MetadataTooLarge` beyond `limit_bytes` of names and values in UTF-8, and InvalidArgument for a bad name.
+    The header that requests archive extraction is omitted, because a tool that copies the object would send it to
+    another store. Raises `MetadataTooLarge` if the names and values exceed `limit_bytes` in UTF-8, and InvalidArgument
+    for an invalid name.
     """
     found: dict[str, str] = {}
     for name, raw in headers.items():
@@ -149,7 +150,7 @@ def user_metadata(headers: Mapping[bytes, bytes], limit_bytes: int) -> dict[str,
 
 @lru_cache(maxsize=512)
 def _metadata_name(header: bytes) -> str:
-    """Without the prefix. Objects of one kind share their names."""
+    """Validate a metadata header name and strip its prefix. It is cached because similar objects share names."""
     if _TOKEN.fullmatch(header) is None:  # Forms, archives and query strings can carry any name.
         name = header_text(header)[:256]
         raise invalid_argument(name, "", f"The metadata name {name!r} is not a valid name of an HTTP header.")
@@ -157,7 +158,7 @@ def _metadata_name(header: bytes) -> str:
 
 
 def decode_words(value: str) -> str:
-    """Decodes a value that is nothing but RFC 2047 encoded words; any other, and a broken one, stays as it is."""
+    """Decode a value that consists only of RFC 2047 encoded words. Return other or malformed values unchanged."""
     if _ENCODED_WORDS.fullmatch(value) is None:
         return value
     try:
@@ -173,7 +174,7 @@ def decode_words(value: str) -> str:
 
 
 def encode_words(value: str) -> str:
-    """A value that is not printable ASCII becomes one RFC 2047 word, so that any HTTP client can take it."""
+    """Encode a value that is not printable ASCII as one RFC 2047 word, so that any HTTP client accepts it."""
     if _UNSENDABLE.search(value) is None:
         return value
     return f"=?UTF-8?B?{base64.b64encode(value.encode()).decode()}?="
@@ -189,7 +190,7 @@ def user_metadata_headers(metadata: Mapping[str, str]) -> Iterable[Header]:
 
 
 def content_headers(headers: Mapping[bytes, bytes]) -> ObjectHeaders:
-    """The content headers that S3 keeps; `aws-chunked` is framing and no encoding of the object."""
+    """Return the content headers to store. `aws-chunked` is removed, since it describes only the request's framing."""
     values: dict[str, str] = {}
     for name, attribute in _CONTENT_HEADERS:
         raw = headers.get(name)
@@ -213,7 +214,7 @@ def without_aws_chunked(encoding: str) -> str:
 
 @lru_cache(maxsize=1024)
 def content_header_lines(headers: ObjectHeaders) -> tuple[Header, ...]:
-    """What a GET sends for the stored content headers; most objects of a store share a few."""
+    """Return the response headers for stored content headers. It is cached because most objects share a few sets."""
     if headers == NO_HEADERS:
         return DEFAULT_CONTENT_TYPE_LINES
     lines: list[Header] = []
@@ -227,5 +228,5 @@ def content_header_lines(headers: ObjectHeaders) -> tuple[Header, ...]:
 
 
 def sendable(value: str) -> bytes:
-    """As header bytes: UTF-8 as it came, control characters taken out (no header can be smuggled in)."""
+    """Encode a header value as UTF-8, removing control characters to prevent header injection."""
     return _CONTROL.sub("", value).encode()

@@ -1,4 +1,4 @@
-"""`Memo`: small results remembered by what they were computed from, within bounds. Pure."""
+"""A bounded cache for small computed results."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ from collections.abc import Callable
 from typing import TypeVar
 
 MEMO_LIMIT = 4096
-"""Entries of each memo: the working set of a busy worker, some hundred KiB."""
+"""The maximum number of entries per cache. It covers a busy worker's working set, a few hundred KiB."""
 
 MEMO_KEY_LIMIT = 512
-"""Longer keys (bytes or characters) are computed every time: nobody fills a memo with junk headers."""
+"""The maximum length of a cached key, in bytes or characters, so that oversized headers cannot fill a cache."""
 
 Key = TypeVar("Key", bytes, str)
 Value = TypeVar("Value")
 
 
 class Memo(dict[Key, Value]):
-    """A dict that computes what it misses and starts over when full: bounded, and never slower than no memo."""
+    """A dict that computes missing values and clears itself when it is full."""
 
     def __init__(self, compute: Callable[[Key], Value]) -> None:
         super().__init__()

@@ -1,6 +1,7 @@
-"""Percent-encoding by S3's rules, in both directions. Pure; knows nothing of requests.
+"""Percent-encodes and decodes strings according to S3's rules.
 
-Unreserved are A-Z a-z 0-9 - . _ ~ ; everything else is %XX with upper-case digits. In a query `+` is a space.
+The unreserved characters are `A-Z a-z 0-9 - . _ ~`. All others become %XX with uppercase digits. In a query, `+` means
+a space.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ _BROKEN_ESCAPE = re.compile(rb"%(?![0-9A-Fa-f]{2})")
 
 
 def decode(raw: bytes) -> str:
-    """Decodes percent-escapes to text; `InvalidURI` where an escape or the UTF-8 is broken."""
+    """Decode percent-encoded bytes to text. Raises `InvalidURI` for a malformed escape or invalid UTF-8."""
     if b"%" in raw:
         if _BROKEN_ESCAPE.search(raw) is not None:
             raise S3Error("InvalidURI")
@@ -30,7 +31,7 @@ def decode_query_component(raw: bytes) -> str:
 
 
 def encode(text: str) -> str:
-    """For query names and values, and for `encoding-type=url` (there `/` stays: use `encode_path`)."""
+    """Percent-encode a query name or value. Use `encode_path` to preserve `/`, as `encoding-type=url` requires."""
     return quote(text, safe="-._~")
 
 
@@ -39,7 +40,7 @@ def encode_path(text: str) -> str:
 
 
 def canonical_path(raw: bytes) -> bytes:
-    """The path re-encoded by S3's rules, whatever way the client spelled it."""
+    """Re-encode a path according to S3's rules, however the client encoded it."""
     return quote_from_bytes(unquote_to_bytes(raw), safe="/-._~").encode()
 
 

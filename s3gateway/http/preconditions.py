@@ -1,7 +1,7 @@
-"""Conditional requests: parsing If-* headers and deciding conditional reads. Pure.
+"""Parses If-* headers and evaluates the preconditions of reads.
 
-Conditional writes are only parsed here: the committing transaction decides them.
-Source: RFC 9110 section 13 and the precedence table of GetObject's reference page, which agree.
+Write preconditions are only parsed here, and are evaluated by the committing transaction. The precedence follows both
+RFC 9110, section 13, and the GetObject reference.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ _ETAG: Final = re.compile(r'(?:W/)?(?:"([^"]*)"|([^\s",]+))')
 _GAP: Final = re.compile(r"[\s,]*")
 _SPACE: Final = re.compile(r"\s*")
 _MAX_ETAGS: Final = 64
-"""ETags looked at in one header: clients send one, caches a handful."""
+"""The maximum number of ETags parsed from one header. Clients send one, and caches send a few."""
 
 _LARGEST_SIZE: Final = 2**63 - 1
-"""No object is so large; whatever is larger still does not match either, and the database can compare this one."""
+"""The value to which size conditions are clamped. It matches no object, and the database can still compare it."""
 
 IF_MATCH: Final = b"if-match"
 IF_NONE_MATCH: Final = b"if-none-match"
@@ -32,13 +32,13 @@ IF_MODIFIED_SINCE: Final = b"if-modified-since"
 IF_UNMODIFIED_SINCE: Final = b"if-unmodified-since"
 OF_COPY_SOURCE: Final = b"x-amz-copy-source-"
 OF_RENAME_SOURCE: Final = b"x-amz-rename-source-"
-"""What the same four conditions begin with where they are about the source."""
+"""The prefix of the four If-* headers when they apply to the source of a rename."""
 
 
 def parse_etags(value: str) -> tuple[str, ...]:
-    """`"a", W/"b", c` or `*`: the ETags without quotes; at most 64. What is none between two commas is left out.
+    """Parse a list such as `"a", W/"b", c` or `*` into at most 64 unquoted ETags, skipping malformed items.
 
-    By hand, since one pattern for all of it takes quadratic time for some values.
+    The list is scanned manually, because a single regular expression takes quadratic time on some values.
     """
     if value.strip() == "*":
         return ("*",)
@@ -58,15 +58,15 @@ def parse_etags(value: str) -> tuple[str, ...]:
 
 
 def _end(pattern: re.Pattern[str], value: str, position: int) -> int:
-    """Where a match of what also matches nothing ends."""
+    """Return the position after a match of `pattern`, which may be empty."""
     match = pattern.match(value, position)
     return position if match is None else match.end()
 
 
 def read_conditions(headers: Mapping[bytes, bytes], prefix: bytes = b"") -> ReadConditions | None:
-    """The conditions on a read (or, with a `prefix`, on the source of a copy or a rename); None where there are none.
+    """Parse the preconditions of a read, or return None if there are none.
 
-    A date that cannot be read is no condition, as HTTP has it.
+    With a `prefix`, parse those on the source of a copy or rename. As HTTP requires, an invalid date is ignored.
     """
     match, none_match = headers.get(prefix + IF_MATCH), headers.get(prefix + IF_NONE_MATCH)
     modified, unmodified = headers.get(prefix + IF_MODIFIED_SINCE), headers.get(prefix + IF_UNMODIFIED_SINCE)
@@ -81,7 +81,7 @@ def read_conditions(headers: Mapping[bytes, bytes], prefix: bytes = b"") -> Read
 
 
 def check_read(conditions: ReadConditions, *, etag: str, last_modified: datetime, now: datetime) -> None:
-    """Raises `PreconditionFailed` (412) or `NotModified` (304); returns where the read may go on."""
+    """Evaluate the preconditions of a read. Raises `PreconditionFailed` (412) or `NotModified` (304)."""
     changed_at = last_modified.replace(microsecond=0)
     if conditions.if_match is not None:
         if not _matches(conditions.if_match, etag):
@@ -101,7 +101,7 @@ def check_read(conditions: ReadConditions, *, etag: str, last_modified: datetime
 def check_source(
     conditions: ReadConditions, prefix: bytes, *, etag: str, last_modified: datetime, now: datetime
 ) -> None:
-    """As `check_read`, but a write knows no 304: whatever does not hold is a failed precondition."""
+    """Evaluate the preconditions on a copy or rename source. Any failure raises `PreconditionFailed`, never a 304."""
     try:
         check_read(conditions, etag=etag, last_modified=last_modified, now=now)
     except PreconditionFailed as error:
@@ -112,10 +112,10 @@ def check_source(
 
 
 def write_conditions(headers: Mapping[bytes, bytes]) -> WriteConditions:
-    """If-Match and If-None-Match of PutObject, CopyObject and CompleteMultipartUpload.
+    """Parse If-Match and If-None-Match for PutObject, CopyObject and CompleteMultipartUpload.
 
-    AWS knows `If-None-Match: *` and `If-Match` with one ETag; `If-Match: *` and `If-None-Match` with one ETag are
-    served as well, in their HTTP sense.
+    AWS supports `If-None-Match: *` and `If-Match` with one ETag. Anvil also supports `If-Match: *` and `If-None-Match`
+    with one ETag, with their HTTP meaning.
     """
     match, none_match = headers.get(IF_MATCH), headers.get(IF_NONE_MATCH)
     if match is None and none_match is None:
@@ -136,7 +136,7 @@ def _one_etag(name: str, value: str) -> str:
 
 
 def delete_conditions(headers: Mapping[bytes, bytes]) -> WriteConditions:
-    """If-Match, x-amz-if-match-last-modified-time and x-amz-if-match-size of DeleteObject."""
+    """Parse If-Match, x-amz-if-match-last-modified-time and x-amz-if-match-size for DeleteObject."""
     match, modified = headers.get(IF_MATCH), headers.get(b"x-amz-if-match-last-modified-time")
     size = headers.get(b"x-amz-if-match-size")
     if match is None and modified is None and size is None:
@@ -149,7 +149,7 @@ def delete_conditions(headers: Mapping[bytes, bytes]) -> WriteConditions:
 
 
 def parse_one_etag(value: str) -> str:
-    """One ETag or `*`, without quotes. Anything else matches nothing."""
+    """Return a single ETag or `*` without quotes. Any other value is returned unchanged and matches nothing."""
     etags = parse_etags(value)
     return etags[0] if len(etags) == 1 else value
 

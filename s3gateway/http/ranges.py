@@ -1,6 +1,7 @@
-"""The headers that name a range, as byte intervals. Pure; knows sizes, not objects.
+"""Parses range headers into byte intervals.
 
-S3 serves one range at a time. What is not one well-formed byte range is ignored: the whole object is the answer.
+S3 serves one range per request. A Range header that is not a single well-formed byte range is ignored, and the whole
+object is returned.
 """
 
 from __future__ import annotations
@@ -17,9 +18,9 @@ _COPY_RANGE: Final = re.compile(r"bytes=([0-9]{1,20})-([0-9]{1,20})", re.ASCII)
 
 
 def parse_range(header: str, size: int) -> tuple[int, int] | None:
-    """`[start, stop)` of the object that `header` asks for, or None: the whole object, status 200.
+    """Return the requested interval `[start, stop)`, or None to send the whole object with status 200.
 
-    Raises `InvalidRange` (416) where the range is well formed and holds no byte of the object.
+    Raises `InvalidRange` (416) if a well-formed range contains no byte of the object.
     """
     match = _ONE_RANGE.fullmatch(header.strip())
     if match is None:
@@ -37,7 +38,7 @@ def parse_range(header: str, size: int) -> tuple[int, int] | None:
 
 
 def as_slice(header: str) -> Slice | None:
-    """What `header` asks for, while the size is not known. None where all of the object may be the answer."""
+    """Parse a range before the object's size is known. Return None if the whole object may be needed."""
     match = _ONE_RANGE.fullmatch(header.strip())
     if match is None:
         return None
@@ -61,7 +62,7 @@ def _suffix(header: str, count: str, size: int) -> tuple[int, int] | None:
 
 
 def parse_copy_range(header: str, size: int) -> tuple[int, int]:
-    """`[start, stop)` of x-amz-copy-source-range, which must be `bytes=first-last` inside the source."""
+    """Parse x-amz-copy-source-range into `[start, stop)`. It must be `bytes=first-last` and within the source."""
     match = _COPY_RANGE.fullmatch(header)
     start, stop = (int(match[1]), int(match[2]) + 1) if match is not None else (0, 0)
     if stop <= start:

@@ -1,7 +1,6 @@
-"""`S3Request`: what was asked, parsed from an ASGI scope without losing a byte that may have been signed. Pure.
+"""Parses an ASGI scope into an `S3Request`, preserving every byte that may have been signed.
 
-Decoded values are made on demand: the hot path never decodes what it does not look at.
-Must not know: buckets, operations, bodies.
+Values are decoded on demand, so the hot path decodes only what it uses.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ Header = tuple[bytes, bytes]
 
 
 class Query:
-    """An ordered multimap of decoded query parameters. `name in query` and `get` are what handlers need."""
+    """An ordered multimap of decoded query parameters."""
 
     __slots__ = ("_first", "pairs")
 
@@ -38,7 +37,7 @@ class Query:
         return self._first.keys()
 
     def get(self, name: str, default: str = "") -> str:
-        """The first value of `name`; a name without `=` has the value ""."""
+        """Return the first value of `name`, or `default`. A parameter without `=` has an empty value."""
         return self._first.get(name, default)
 
     def find(self, name: str) -> str | None:
@@ -49,9 +48,10 @@ EMPTY_QUERY = Query(())
 
 
 def parse_query(raw: bytes, limit: int) -> Query:
-    """Decodes `a=1&b&c=%20`. Raises InvalidURI on broken escapes or UTF-8 and on more than `limit` parameters.
+    """Decode a query string such as `a=1&b&c=%20`.
 
-    And InvalidArgument on NUL: no key, prefix or id can hold it, and no text in the database.
+    Raises InvalidURI for malformed escapes, invalid UTF-8 or more than `limit` parameters. Raises InvalidArgument for
+    NUL, which cannot occur in a key, prefix, ID or database text.
     """
     if not raw:
         return EMPTY_QUERY
@@ -72,9 +72,9 @@ class Signature(NamedTuple):
     """How a request was authenticated, in the terms of S3's condition keys."""
 
     auth_type: str
-    """REST-HEADER, REST-QUERY-STRING or POST."""
+    """The location of the signature: REST-HEADER, REST-QUERY-STRING or POST."""
     version: str
-    """AWS4-HMAC-SHA256, or AWS for Signature Version 2."""
+    """The signature version: AWS4-HMAC-SHA256, or AWS for Version 2."""
     age_seconds: float | None = None
     """The age when the request arrived. None if it is unknown: URLs and forms of Version 2 have no signing time."""
     payload_hash: bytes = b""
@@ -82,7 +82,10 @@ class Signature(NamedTuple):
 
 
 class S3Request:
-    """One request. `headers`: lower-case name -> raw value; repeated lines are joined by commas, as SigV4 has it."""
+    """The request line and headers of an S3 request.
+
+    `headers` maps lowercase names to raw values. Repeated headers are joined with commas, as SigV4 requires.
+    """
 
     __slots__ = (
         "_query",
@@ -116,11 +119,11 @@ class S3Request:
         self.raw_query = raw_query
         self.headers = headers
         self.sent_headers = headers
-        """As they came; `headers` also has what a presigned URL says in its query."""
+        """The headers as received. `headers` also includes those taken from the query of a presigned URL."""
         self.relayed = False
-        """Whether a node of another region has passed it on."""
+        """Whether a node in another region forwarded the request."""
         self.signature: Signature | None = None
-        """Set once an S3 signature has been verified."""
+        """The details of the S3 signature, set once it has been verified."""
         self.client_host = client_host
         self.scheme = scheme
         self.http_version = http_version
@@ -161,13 +164,16 @@ class S3Request:
 
     @property
     def security_token(self) -> str:
-        """Of a temporary credential; "" where the request has none, or an empty one."""
+        """The session token of a temporary credential, or "" if the request has none."""
         return self.header(b"x-amz-security-token") or next(
             (value for name, value in self.query.pairs if value and name.lower() == "x-amz-security-token"), ""
         )
 
     def header(self, name: bytes) -> str | None:
-        """The value of lower-case `name` as text (UTF-8 where it is, else Latin-1), stripped; None if absent."""
+        """Return the stripped text of a header, or None if it is absent.
+
+        `name` must be lowercase. The value is decoded as UTF-8 if possible and as Latin-1 otherwise.
+        """
         value = self.headers.get(name)
         return None if value is None else header_text(value)
 
@@ -177,7 +183,7 @@ def header_text(value: bytes) -> str:
 
 
 def text_as_sent(value: bytes) -> str:
-    """HTTP says Latin-1, S3 clients send UTF-8 user metadata raw: take UTF-8 where it is valid."""
+    """Decode a header value as UTF-8, which S3 clients use for user metadata, falling back to HTTP's Latin-1."""
     try:
         return value.decode()
     except UnicodeDecodeError:

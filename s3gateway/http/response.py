@@ -1,4 +1,4 @@
-"""`Response`: what a handler gives back. Must not know: ASGI, single operations."""
+"""The response type that operation handlers return."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ XML_CONTENT_TYPE = (b"content-type", b"application/xml")
 
 
 class Response:
-    """`body` is whole bytes or an iterator of pieces, sent under back-pressure.
+    """An HTTP response whose `body` is either bytes or an async iterator that is sent with backpressure.
 
-    `content_length` must be given for an iterator unless its length cannot be known (then the reply is chunked), and
-    for HEAD, where it is the length the GET would have. An iterator that yields fewer bytes or raises makes the
-    connection be cut: the client never mistakes a part for the whole. The app closes iterators (`aclose`) in any case.
+    Set `content_length` for an iterator if the length is known; otherwise the response is chunked. For HEAD, set it to
+    the length that GET would return. If the iterator raises or ends early, the connection is aborted so that the client
+    cannot mistake the response for a complete one. The application always closes the iterator with `aclose`.
     """
 
     __slots__ = ("body", "content_length", "headers", "status")

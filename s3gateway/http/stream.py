@@ -1,7 +1,7 @@
-"""`RequestStream`: the bytes of a request body as they come from the ASGI server, counted and bounded by the server.
+"""Reads and counts the raw bytes of a request body, in the bounded pieces that the ASGI server delivers.
 
-The only place that calls `receive`. `s3gateway.body` takes its framing off; `s3gateway.app` drains what nobody read.
-Must not know: framing, checksums, operations.
+This is the only module that calls `receive`. `s3gateway.body` removes the framing, and `s3gateway.app` drains any
+unread data.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ Pace = Callable[[int], Awaitable[None]]
 
 
 class PieceSource(Protocol):
-    """What a body is read from."""
+    """A source from which a body is read in pieces."""
 
     async def read(self) -> bytes:
-        """The next piece, never empty; b"" at the end and ever after."""
+        """Return the next non-empty piece, or b"" once the input is exhausted."""
         ...
 
 
 class ClientDisconnected(Exception):
-    """The client went away before its request was complete; nobody is left to answer."""
+    """The client disconnected before its request was complete, so no response can be sent."""
 
 
 def _untouched() -> None:
@@ -32,9 +32,9 @@ def _untouched() -> None:
 
 
 class RequestStream:
-    """`await read()` gives the next piece, never empty, and b"" once at the end and ever after.
+    """The raw body of a request, as a `PieceSource`.
 
-    The first `read` is what makes the server send `100 Continue`. `touch` is called at each piece: progress.
+    The first `read` makes the server send `100 Continue`. `touch` is called for each piece to report progress.
     """
 
     __slots__ = ("_receive", "_touch", "finished", "given_up", "pace", "received_bytes", "started", "waiting")
@@ -43,19 +43,19 @@ class RequestStream:
         self._receive = receive
         self._touch = touch
         self.started = False
-        """Whether anything was asked for: until then the client may still wait for 100 Continue."""
+        """Whether reading has started. Until then, the client may still be waiting for 100 Continue."""
         self.finished = False
         """Whether the last byte was taken from the server."""
         self.waiting = False
-        """Whether the client is being waited for right now."""
+        """Whether a read is currently waiting for the client."""
         self.given_up = False
-        """Whether the client is not worth waiting for any more: it stalled."""
+        """Whether the request timed out, so that the rest of the body should not be awaited."""
         self.received_bytes = 0
         self.pace: Pace | None = None
-        """Waited for after each piece, where the sender is to be slowed."""
+        """An optional callback that is awaited after each piece to throttle the sender."""
 
     async def read(self) -> bytes:
-        """Raises `ClientDisconnected` where the connection ended before the body did."""
+        """Return the next piece, or b"" at the end. Raises `ClientDisconnected` if the connection closes early."""
         self.started = True
         while not self.finished:
             self.waiting = True
@@ -75,7 +75,7 @@ class RequestStream:
         return b""
 
     async def disconnected(self) -> None:
-        """Returns when the client is gone (or the reply is complete). Only once nothing of the body is missing."""
+        """Wait until the client disconnects or the response is complete. The body must have been read completely."""
         while (await self._receive())["type"] == "http.request":
             pass
 

@@ -1,8 +1,7 @@
-"""What to do about a request body that nobody read, so that the connection is neither corrupted nor cut too soon.
+"""Handles unread request bodies, so that the connection is neither desynchronised nor closed too early.
 
-The reply to a refused upload often goes out while the client still sends. Closing at once would reset the
-connection and the client would never see why; reading on forever would let anyone hold a worker.
-Must not know: S3, replies.
+The response to a rejected upload is often sent while the client is still sending. Closing immediately would reset the
+connection before the client sees the error, and reading without a limit would let any client occupy a worker.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ class Remainder(enum.Enum):
 
 
 def may_have_body(request: S3Request) -> bool:
-    """Whether bytes may follow the head. HTTP/2 needs neither header; only PUT and POST have one there."""
+    """Return whether the request may have a body. HTTP/2 needs no framing header, so PUT and POST always may."""
     headers = request.headers
     length = headers.get(b"content-length")
     if length is not None:
@@ -33,7 +32,10 @@ def may_have_body(request: S3Request) -> bool:
 
 
 async def remainder(request: S3Request, stream: RequestStream, settings: GatewaySettings) -> Remainder:
-    """Reads a short rest away first, since most clients look at the reply only after they have sent everything."""
+    """Return the state of the unread body.
+
+    A short remainder is drained first, because most clients read the response only after sending everything.
+    """
     if stream.given_up:
         return Remainder.NOT_SENT
     headers = request.headers
@@ -50,7 +52,7 @@ async def remainder(request: S3Request, stream: RequestStream, settings: Gateway
 
 
 async def drain(stream: RequestStream, limit_bytes: int, timeout_seconds: float) -> bool:
-    """Reads and drops; whether the end was reached within the limits."""
+    """Discard the rest of the body and return whether its end was reached within the limits."""
     stop_at = stream.received_bytes + limit_bytes
     try:
         async with asyncio.timeout(timeout_seconds):

@@ -1,1 +1,1 @@
-"""The query protocol of IAM and STS: forms and queries in, XML out. What is done, `dataplane.ports.Accounts` does."""
+"""Implements the query protocol of IAM and STS. `dataplane.ports.Accounts` performs the operations."""

@@ -1,7 +1,4 @@
-"""`AccountAdapter`: a request of IAM's or STS's from its signature to its reply, beside S3's pipeline.
-
-Must not know: what any operation does, ASGI.
-"""
+"""Handles IAM and STS requests from authentication to response, separately from the S3 pipeline."""
 
 from __future__ import annotations
 
@@ -28,13 +25,13 @@ from s3gateway.settings import KIB, GatewaySettings
 logger = logging.getLogger(__name__)
 
 MAX_BODY_BYTES: Final = 256 * KIB
-"""A policy of 6,144 characters, encoded, and room for white space."""
+"""The maximum size of a request body. It allows for an encoded policy of 6,144 characters plus whitespace."""
 _ROWS: Final = {name: Operation(name.upper(), "POST", Scope.SERVICE, "") for name in ("iam", "sts")}
-"""As metrics and the access log name them."""
+"""The placeholder operations that represent IAM and STS requests in metrics and the access log."""
 
 
 class AccountAdapter:
-    """One per worker."""
+    """Serves the IAM and STS requests of one worker."""
 
     def __init__(self, accounts: Accounts, authenticator: Authenticator, settings: GatewaySettings) -> None:
         self._accounts = accounts
@@ -44,7 +41,7 @@ class AccountAdapter:
     async def answer(
         self, service: str, context: RequestContext, stream: RequestStream, now_seconds: float, flight: Flight
     ) -> Response:
-        """Raises only what nobody expected and `ClientDisconnected`."""
+        """Return the result or error response for a request. Only `ClientDisconnected` and unexpected errors escape."""
         context.operation = _ROWS[service]
         try:
             body = await read_whole(

@@ -1,7 +1,8 @@
-"""Which requests are IAM's or STS's, and their parameters. Pure.
+"""Recognises IAM and STS requests and parses their parameters.
 
-Both share S3's port: what is signed for one of them names it in its credential scope. Parameters come in the query of a
-GET or POST, or in a form. Source: https://docs.aws.amazon.com/AWSEC2/latest/APIReference/Query-Requests.html.
+Both services share the S3 port, and a signed request names its service in the credential scope. Parameters arrive in
+the query of a GET or POST, or in a form body. See
+https://docs.aws.amazon.com/AWSEC2/latest/APIReference/Query-Requests.html.
 """
 
 from __future__ import annotations
@@ -22,7 +23,10 @@ _ACTION: Final = re.compile(rb"(?:^|&)Action=")
 
 
 def service_of(request: S3Request) -> str:
-    """Of a request for `/`: `iam`, `sts`, or "" for one of S3's. Unsigned it can only be AssumeRoleWithWebIdentity."""
+    """Return the service of a request for `/`: "iam", "sts", or "" for S3.
+
+    An unsigned call belongs to STS, since only AssumeRoleWithWebIdentity needs no signature.
+    """
     if request.method not in ("GET", "POST"):
         return ""
     authorization, query = request.headers.get(b"authorization"), request.raw_query
@@ -36,7 +40,7 @@ def service_of(request: S3Request) -> str:
 
 
 def parse_parameters(query: bytes, body: bytes) -> dict[str, str]:
-    """The first value of each name. Raises `S3Error` for what is no form."""
+    """Return the first value of each parameter in the body and query. Raises `S3Error` for invalid form encoding."""
     try:
         pairs = (*parse_query(body, MAX_PARAMETERS).pairs, *parse_query(query, MAX_PARAMETERS).pairs)
     except S3Error as error:

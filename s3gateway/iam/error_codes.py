@@ -1,6 +1,6 @@
-"""What refusals are called by IAM and STS. Pure. A test proves that every domain error has a code.
+"""Maps errors to IAM and STS error codes. A test checks that every domain error has a code.
 
-Sources: https://docs.aws.amazon.com/IAM/latest/APIReference/CommonErrors.html and the errors of the single operations.
+See https://docs.aws.amazon.com/IAM/latest/APIReference/CommonErrors.html and the errors of the individual operations.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ _OF_SIGNATURES: Final = {
 
 
 def refusal(error: errors.DomainError | S3Error, service: str) -> Refusal:
-    """`S3Error`: the request itself, or its signature, is wrong."""
+    """Return the code, status and message for an error. An `S3Error` indicates an invalid request or signature."""
     if isinstance(error, S3Error):
         code, status = _OF_SIGNATURES.get(error.code, (error.code, error.status))
         return Refusal(code, status, error.message)

@@ -1,4 +1,4 @@
-"""Results and errors as XML of the query protocol. Pure."""
+"""Formats results and errors as XML documents of the AWS query protocol."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def result_document(service: str, action: str, result: Mapping[str, Any] | None,
 
 
 def _write(xml: XmlWriter, name: str, value: Any) -> None:
-    """A list has members, a tuple of pairs entries with a key and a value."""
+    """Write a value as XML. A list becomes `member` elements, and a tuple of pairs becomes `entry` elements."""
     match value:
         case bool():
             xml.flag(name, value)

@@ -1,1 +1,1 @@
-"""The native API's side of the gateway: its calls are allowed, owned and encrypted as S3 requests are."""
+"""Applies the S3 gateway's authorization, ownership and encryption rules to calls of the native API."""

@@ -1,6 +1,6 @@
-"""`AdmittedCall`: what a call of the native API gets of the gateway once it may go on.
+"""Provides gateway operations to native API calls that have been admitted.
 
-Implements `dataplane.native.authorizer.Admitted` over the code of S3's operations. Must not know: messages, bodies.
+`AdmittedCall` implements `dataplane.native.authorizer.Admitted` with the code of the S3 operations.
 """
 
 from __future__ import annotations
@@ -121,7 +121,7 @@ class AdmittedCall:
             raise
 
     def _of_key(self, key: str) -> Call:
-        """Each object of many is decided by itself, and several at the same time."""
+        """Return a separate call for one key of a batch, so that keys are authorized independently and concurrently."""
         call, asked = self._call, self._call.context
         context = RequestContext(
             asked.request_id,

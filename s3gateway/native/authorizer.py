@@ -1,7 +1,7 @@
-"""`NativeAuthorizer`: calls of the native API take the way of S3 requests up to the engine.
+"""Admits and authorizes native API calls through the same steps as S3 requests.
 
-Each becomes a `Call` whose request has what an S3 client would say: so the same code decides, with the same policies,
-and names owner and encryption of new objects. Must not know: gRPC, messages, how objects are read and written.
+Each call is converted to the equivalent S3 request. The same code and policies therefore decide access, and determine
+the owner and encryption of new objects.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ _ROWS: Final = {row.name: row for row in OPERATIONS}
 
 
 class NativeAuthorizer:
-    """Implements `dataplane.native.authorizer.Authorizer`. One per worker, with the flights of its S3 gateway."""
+    """A worker's `dataplane.native.authorizer.Authorizer`. It shares its request limits with the S3 gateway."""
 
     def __init__(self, services: Services, flights: Flights) -> None:
         self._services = services
@@ -57,7 +57,7 @@ class NativeAuthorizer:
         return (await self._permitted(wanted, partly=False)).bucket
 
     async def _permitted(self, wanted: Wanted, *, partly: bool) -> Call:
-        """Ask for the permission alone. `partly`: whether it is enough to be allowed to see some of the keys."""
+        """Authorize a call without taking a request slot. With `partly`, permission to see some keys is enough."""
         call, outcome = self.call(wanted, self.flights.loose()), Outcome()
         try:
             with refusing(call):
@@ -88,7 +88,7 @@ class NativeAuthorizer:
         return request_values(request, caller.principal, self._services.settings, time.time())
 
     async def allow(self, call: Call) -> None:
-        """Up to the permission. One that names no object yet is decided when it does."""
+        """Validate a call, find its bucket and authorize it. Object calls without a key are authorized later."""
         context = call.context
         operation = context.operation
         assert operation is not None, "every call has one"
@@ -102,7 +102,7 @@ class NativeAuthorizer:
             await call.authorization.before_look_up()
 
     def _check_size(self, request: S3Request) -> None:
-        """What S3 clients say in the head of a request, messages say in fields that could be larger."""
+        """Apply S3's header size limit to the message fields that correspond to headers and query parameters."""
         limit, headers = self._services.settings.max_header_bytes, request.headers
         size = len(request.raw_query) + sum(map(len, headers)) + sum(map(len, headers.values()))
         if size > limit:
@@ -131,7 +131,10 @@ class NativeAuthorizer:
 
 
 class _Admission:
-    """Around one call. A class, since a generator would cost a small call more than its permission does."""
+    """The context manager that admits and logs one call.
+
+    It is a class because a generator would cost a small call more than its authorization does.
+    """
 
     __slots__ = ("_admitted", "_authorizer", "_call", "_flight", "_outcome", "_wanted")
 
@@ -184,7 +187,7 @@ class _Admission:
         self._end(None)
 
     def _end(self, error: BaseException | None) -> None:
-        """Notes how the call went. Raises `Overloaded` where it was ended for taking too long."""
+        """Release the call's slot and log its outcome. Raises `Overloaded` if it was cancelled for taking too long."""
         authorizer, flight, outcome = self._authorizer, self._flight, self._outcome
         outcome.code = "200" if error is None else "500"
         try:

@@ -1,4 +1,4 @@
-"""What the gateway refuses an S3 request with, as a domain error for the native API."""
+"""Translates the gateway's S3 errors to domain errors for the native API."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from s3gateway.http.errors import S3Error
 from s3gateway.operations.call import Call
 
 _ARGUMENTS: Final[Mapping[str, str]] = {"InvalidTag": "tags", "InvalidStorageClass": "storage_class"}
-"""Codes that are about one field of a new object."""
+"""The error codes that concern one field of a new object, mapped to that field."""
 
 
 def _region(error: S3Error) -> errors.DomainError:
@@ -41,7 +41,7 @@ _TRANSLATIONS: Final[Mapping[str, Callable[[S3Error], errors.DomainError]]] = {
 
 
 def to_domain_error(error: S3Error, key: str = "") -> errors.DomainError:
-    """`key`: of the object in question."""
+    """Return the domain error for an S3 error. `key` is the key of the affected object."""
     translate = _TRANSLATIONS.get(error.code)
     if translate is not None:
         return translate(error)
@@ -56,9 +56,10 @@ def to_domain_error(error: S3Error, key: str = "") -> errors.DomainError:
 
 
 def raise_refusal(call: Call, error: Exception) -> None:
-    """Raises the domain error that stands for a refusal, and none that tells who may not know which keys there are.
+    """Raise the domain error for `error`, or return if it can propagate unchanged.
 
-    Returns where `error` may go on as it is."""
+    A not-found error becomes `AccessDenied` if the caller may not learn which keys exist.
+    """
     if not isinstance(error, (errors.DomainError, S3Error)):
         return
     failure = to_s3_error(error) if isinstance(error, errors.DomainError) else error
@@ -72,7 +73,7 @@ def raise_refusal(call: Call, error: Exception) -> None:
 
 @contextmanager
 def refusing(call: Call) -> Iterator[None]:
-    """Around what may be refused. What every small call passes has an `except` of its own, which costs nothing."""
+    """Translate errors in the block with `raise_refusal`. Hot paths use a plain `except`, which has no overhead."""
     try:
         yield
     except Exception as error:

@@ -1,1 +1,1 @@
-"""One row an operation in `table.py`, one module a resource family beside it."""
+"""The S3 operations. `table.py` lists them, and the other modules hold the handlers, grouped by resource."""

@@ -1,7 +1,4 @@
-"""GetBucketAcl, PutBucketAcl, GetObjectAcl, PutObjectAcl.
-
-Must not know: what an ACL allows; `dataplane.access` decides.
-"""
+"""Handles GetBucketAcl, PutBucketAcl, GetObjectAcl and PutObjectAcl. `dataplane.access` evaluates the ACLs."""
 
 from __future__ import annotations
 
@@ -17,12 +14,12 @@ from s3gateway.shapes.acl import acl_document
 
 
 async def get_bucket_acl(call: Call) -> Response:
-    """GetBucketAcl: the tenant's FULL_CONTROL, unless it was changed."""
+    """Return the bucket's ACL, which by default grants FULL_CONTROL to its tenant."""
     return xml_response(acl_document(call.bucket.tenant_name, await bucket_acl_now(call.directory, call.bucket)))
 
 
 async def put_bucket_acl(call: Call) -> Response:
-    """PutBucketAcl: replaces it. 400 where the bucket's owner enforces that all is his."""
+    """Replace the bucket's ACL. Responds with 400 if object ownership is BucketOwnerEnforced."""
     await _require_acls(call)
     owner = call.bucket.tenant_name
     text = write_acl(await asked_acl(call, owner=owner), owner)
@@ -31,9 +28,10 @@ async def put_bucket_acl(call: Call) -> Response:
 
 
 async def get_object_acl(call: Call) -> Response:
-    """GetObjectAcl: who may read a public bucket may read its owner's objects, whatever their ACL says.
+    """Return an object's ACL.
 
-    With the header `x-anvil-stored-acl` that grant is left out, for a caller who is about to copy the ACL.
+    In a public-read bucket, the owner's objects are readable regardless of their ACL, so a READ grant for all users is
+    added. The header `x-anvil-stored-acl` omits that grant, for clients that copy the ACL.
     """
     named = call.version_id
     bucket = call.bucket
@@ -49,7 +47,7 @@ async def get_object_acl(call: Call) -> Response:
 
 
 async def put_object_acl(call: Call) -> Response:
-    """PutObjectAcl: replaces that of the current or the named version, whose owner stays."""
+    """Replace the ACL of the current or the named version, without changing its owner."""
     await _require_acls(call)
     named = call.version_id
     with call.refusing_markers():

@@ -1,7 +1,4 @@
-"""What a request asks for of an ACL, and whose the object is that it writes.
-
-Must not know: who may set an ACL, where it is kept.
-"""
+"""Parses the ACL that a request specifies and determines the owner of a new object."""
 
 from __future__ import annotations
 
@@ -40,9 +37,9 @@ _HEADERS: Final = frozenset((_CANNED, *GRANT_HEADERS))
 
 
 async def new_attributes(call: Call, headers: Mapping[bytes, bytes]) -> ObjectAttributes:
-    """Everything that a writing request says of its object besides the bytes, and whose the object will be.
+    """Return the attributes of a new object, including its owner and ACL, from the request's headers.
 
-    Raises `S3Error` for whatever cannot be kept as asked.
+    Raises `S3Error` if an attribute cannot be stored as requested.
     """
     bucket = call.bucket
     attributes = parse_attributes(
@@ -74,7 +71,7 @@ async def _owned(call: Call, headers: Mapping[bytes, bytes], attributes: ObjectA
 
 
 async def new_bucket_documents(call: Call, owner: str) -> Mapping[DocumentKind, str]:
-    """What the headers of a CreateBucket say of ownership and access, in the form that is kept."""
+    """Return the ACL and ownership documents to store for the headers of a CreateBucket request."""
     headers = call.request.headers
     acl = await acl_of_headers(call.directory, headers, owner=owner, bucket_owner=owner, names=CANNED_OF_BUCKETS)
     text = "" if acl is None else write_acl(acl, owner)
@@ -90,7 +87,10 @@ async def new_bucket_documents(call: Call, owner: str) -> Mapping[DocumentKind, 
 
 
 async def resets_bucket_acl(call: Call, name: str, documents: Mapping[DocumentKind, str]) -> bool:
-    """Gives a bucket that is there the ACL of a new one. False where the caller could not do so by PutBucketAcl."""
+    """Apply a CreateBucket request's ACL to the existing bucket.
+
+    Return False if that would change the ACL and the caller is not allowed to call PutBucketAcl.
+    """
     bucket = await call.find_bucket(name)
     text = documents.get(DocumentKind.ACL)
     if await call.directory.read_document(bucket, DocumentKind.ACL) == text:
@@ -106,14 +106,14 @@ async def resets_bucket_acl(call: Call, name: str, documents: Mapping[DocumentKi
 
 
 def _says_what_is_enforced(acl: Acl, writer: str, bucket_owner: str) -> bool:
-    """Whether it gives the bucket's owner full control, and nothing to anybody but him and the writer."""
+    """Return whether the ACL grants full control to the bucket owner, and otherwise at most to the writer."""
     return set(private(bucket_owner)) <= set(acl) <= {*private(bucket_owner), *private(writer)}
 
 
 async def acl_of_headers(
     directory: Directory, headers: Mapping[bytes, bytes], *, owner: str, bucket_owner: str, names: Collection[str]
 ) -> Acl | None:
-    """None where no header speaks of one. `names`: the canned ACLs that there are for it."""
+    """Return the ACL that the headers specify, or None. `names` holds the canned ACLs valid for the resource."""
     granted = parse_grant_headers(headers)
     if _CANNED not in headers:
         return await _resolved(directory, granted, {owner, bucket_owner}) if granted else None
@@ -126,7 +126,7 @@ async def acl_of_headers(
 
 
 async def asked_acl(call: Call, *, owner: str) -> Acl:
-    """Of a PutBucketAcl or PutObjectAcl: either its headers say it or its body."""
+    """Return the ACL from either the headers or the body of a PutBucketAcl or PutObjectAcl request."""
     headers = call.request.headers
     names = CANNED_OF_OBJECTS if call.key else CANNED_OF_BUCKETS
     bucket_owner = call.bucket.tenant_name
@@ -148,7 +148,7 @@ def _refuse_public(acl: Acl, block: PublicAccessBlock) -> None:
 
 
 async def _resolved(directory: Directory, granted: Sequence[AskedGrant], known: Collection[str]) -> Acl:
-    """`known`: tenants that need no look-up."""
+    """Resolve the grantees to tenants and groups. `known` holds tenant names that need no lookup."""
     found = {name: name for name in known}
     wanted = {value for kind, value, _ in granted if kind is not GranteeKind.URI} - found.keys()
     wanted = {value for value in wanted if value.isascii() and value.isprintable()}  # as all names and addresses are

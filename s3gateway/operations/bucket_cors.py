@@ -1,4 +1,4 @@
-"""GetBucketCors, PutBucketCors, DeleteBucketCors."""
+"""Handles GetBucketCors, PutBucketCors and DeleteBucketCors."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ _MAX_EXPOSED_BYTES: Final = 4096
 
 
 async def get_bucket_cors(call: Call) -> Response:
-    """GetBucketCors: the rules; 404 where there are none."""
+    """Return the bucket's CORS rules, or 404 if it has none."""
     return await call.stored_document(DocumentKind.CORS, "NoSuchCORSConfiguration")
 
 
 async def put_bucket_cors(call: Call) -> Response:
-    """PutBucketCors: replaces all rules."""
+    """Replace all CORS rules of the bucket."""
     rules = parse_cors(await call.xml_body(_MAX_BYTES))
     for rule in rules:
         if (size := len(", ".join(rule.exposed))) > _MAX_EXPOSED_BYTES:
@@ -34,6 +34,6 @@ async def put_bucket_cors(call: Call) -> Response:
 
 
 async def delete_bucket_cors(call: Call) -> Response:
-    """DeleteBucketCors: 204."""
+    """Delete the bucket's CORS rules and respond with 204."""
     await call.store_document(DocumentKind.CORS, None)
     return Response(204)

@@ -1,4 +1,4 @@
-"""GetBucketEncryption, PutBucketEncryption, DeleteBucketEncryption."""
+"""Handles GetBucketEncryption, PutBucketEncryption and DeleteBucketEncryption."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from s3gateway.shapes.default_encryption import (
 
 
 async def get_bucket_encryption(call: Call) -> Response:
-    """GetBucketEncryption: SSE-S3 where nothing else was put, unless the node stores plainly."""
+    """Return the bucket's default encryption. If none is set, return SSE-S3, or 404 if encryption at rest is off."""
     absent = "ServerSideEncryptionConfigurationNotFoundError"
     document = await call.directory.read_document(call.bucket, DocumentKind.ENCRYPTION)
     if document is None and not call.settings.encrypts_at_rest:
@@ -23,7 +23,7 @@ async def get_bucket_encryption(call: Call) -> Response:
 
 
 async def put_bucket_encryption(call: Call) -> Response:
-    """PutBucketEncryption: for objects that are written from now on. Keys are looked up when they are used."""
+    """Set the default encryption for new objects. Keys are not looked up until they are used."""
     default = parse_default_encryption(await call.xml_body())
     if default.algorithm == "AES256" and not call.settings.encrypts_at_rest:
         raise not_implemented("Server-side encryption (this node runs with ENCRYPT_AT_REST=false)")
@@ -33,6 +33,6 @@ async def put_bucket_encryption(call: Call) -> Response:
 
 
 async def delete_bucket_encryption(call: Call) -> Response:
-    """DeleteBucketEncryption: 204. What is left is S3's own default, which is SSE-S3."""
+    """Reset the bucket to S3's default encryption, SSE-S3, and respond with 204."""
     await call.store_document(DocumentKind.ENCRYPTION, None)
     return Response(204)

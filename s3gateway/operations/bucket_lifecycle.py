@@ -1,6 +1,6 @@
-"""Lifecycle rules of a bucket: put, got and deleted; and what replies about objects and uploads say of them.
+"""Handles the lifecycle configuration of a bucket and builds the expiration headers of objects and uploads.
 
-The rules are carried out by `dataplane/jobs/cleanup/lifecycle.py`. Must not know: when that happens.
+`dataplane/jobs/cleanup/lifecycle.py` applies the rules.
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ _MINIMUM: Final = b"x-amz-transition-default-minimum-object-size"
 
 
 async def put_bucket_lifecycle_configuration(call: Call) -> Response:
-    """PutBucketLifecycleConfiguration: replaces all rules."""
+    """Replace all lifecycle rules of the bucket."""
     configuration = parse_lifecycle(await call.xml_body(), call.request.header(_MINIMUM), new_rule_id)
     await call.store_document(DocumentKind.LIFECYCLE, write_configuration(configuration).encode())
     return Response(200, _minimum(configuration))
 
 
 async def get_bucket_lifecycle_configuration(call: Call) -> Response:
-    """GetBucketLifecycleConfiguration: 200, or 404 where there are no rules."""
+    """Return the bucket's lifecycle rules, or 404 if it has none."""
     text = await call.directory.read_document(call.bucket, DocumentKind.LIFECYCLE)
     if text is None:
         raise S3Error("NoSuchLifecycleConfiguration", fields={"BucketName": call.bucket.name})
@@ -42,7 +42,7 @@ async def get_bucket_lifecycle_configuration(call: Call) -> Response:
 
 
 async def delete_bucket_lifecycle(call: Call) -> Response:
-    """DeleteBucketLifecycle: 204, also where there were no rules."""
+    """Delete the bucket's lifecycle rules. Responds with 204 even if there were none."""
     await call.store_document(DocumentKind.LIFECYCLE, None)
     return Response(204)
 
@@ -50,7 +50,7 @@ async def delete_bucket_lifecycle(call: Call) -> Response:
 async def expiration_headers(
     call: Call, key: str, size: int, tags: Mapping[str, str], last_modified: datetime
 ) -> Headers:
-    """x-amz-expiration of a current version that a rule will end. Ask only for buckets that have the document."""
+    """Return x-amz-expiration if a rule will expire this current version. Call only for buckets that have rules."""
     found = expiry(await _rules(call), key, size, tags, last_modified)
     if found is None:
         return []
@@ -59,7 +59,7 @@ async def expiration_headers(
 
 
 async def abort_headers(call: Call, upload: UploadRecord) -> Headers:
-    """When a rule will abort the upload. Ask only for buckets that have the document."""
+    """Return the x-amz-abort-* headers if a rule will abort the upload. Call only for buckets that have rules."""
     found = upload_expiry(await _rules(call), upload.key, upload.initiated_at)
     if found is None:
         return []
@@ -81,5 +81,5 @@ def _minimum(configuration: Configuration) -> Headers:
 
 
 def new_rule_id() -> str:
-    """As S3 makes them."""
+    """Generate a rule ID in S3's format, a base64-encoded UUID."""
     return base64.b64encode(str(uuid4()).encode()).decode()

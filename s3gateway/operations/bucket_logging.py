@@ -1,7 +1,4 @@
-"""Server access logging of a bucket into another one: put, got, and delivered at once.
-
-Must not know: what a line looks like, when logs are delivered.
-"""
+"""Handles the operations that configure and flush a bucket's server access logging."""
 
 from __future__ import annotations
 
@@ -28,7 +25,7 @@ _REQUESTER_PAYS: Final = "Requester"
 
 
 async def get_bucket_logging(call: Call) -> Response:
-    """GetBucketLogging: 200, an empty status where logging is off."""
+    """Return the bucket's logging status, which is empty if logging is disabled."""
     text = await call.directory.read_document(call.bucket, DocumentKind.LOGGING)
     rule = None if text is None else read_rule(text)
     roll_seconds = 0 if call.services.access_logs is None else call.services.access_logs.roll_seconds
@@ -36,7 +33,7 @@ async def get_bucket_logging(call: Call) -> Response:
 
 
 async def put_bucket_logging(call: Call) -> Response:
-    """PutBucketLogging: 200. What was logged by another rule until now is delivered by that one first."""
+    """Set or disable access logging, and deliver the pending lines according to the previous rule."""
     rule = parse_logging(await call.xml_body())
     target = None if rule is None else await _check_target(call, rule)
     if target is not None and target.tenant_id != call.bucket.tenant_id:
@@ -55,7 +52,7 @@ async def put_bucket_logging(call: Call) -> Response:
 
 
 async def post_bucket_logging(call: Call) -> Response:
-    """PostBucketLogging, an operation of Ceph's: what was logged until now becomes an object at once."""
+    """Deliver the pending log lines immediately. PostBucketLogging is a Ceph extension."""
     rule = await rule_of(call.directory, call.bucket)
     if rule is None:
         raise S3Error("InvalidArgument", f"Logging is not enabled for the bucket '{call.bucket.name}'.")
@@ -67,14 +64,14 @@ async def post_bucket_logging(call: Call) -> Response:
 
 
 async def deliver_before_deletion(call: Call) -> None:
-    """What was logged of a bucket that is about to go: its rule goes with it. Must not fail the deletion."""
+    """Deliver a bucket's pending log lines before it is deleted with its rule. This must not block the deletion."""
     rule = None if call.services.access_logs is None else await rule_of(call.directory, call.bucket)
     if rule is not None and rule.target_bucket != call.bucket.name:  # its own log would keep it from being empty
         await _flushed(call, rule, even_empty=False)
 
 
 async def forget_after_deletion(call: Call) -> None:
-    """What waits for the bucket as a target: the next one of its name is not to receive it."""
+    """Discard the lines destined for a deleted bucket, so that a new bucket with its name does not receive them."""
     if call.services.access_logs is not None:
         await call.services.access_logs.delivery.forget(call.bucket.name)
 
@@ -93,7 +90,11 @@ def _logs(call: Call) -> AccessLogs:
 
 
 async def _check_target(call: Call, rule: LoggingRule) -> BucketRecord:
-    """The policy that lets logs into a bucket of one's own may come later, as at AWS. Others' must be there."""
+    """Validate and return the rule's target bucket.
+
+    Another tenant's bucket must already permit log delivery. As on AWS, the tenant's own bucket may get its policy
+    later.
+    """
     source, target = call.bucket, await call.directory.bucket(rule.target_bucket)
     if call.tenant_id != source.tenant_id:
         raise S3Error("AccessDenied", "Only the owner of a bucket can say where its logs go.")

@@ -1,4 +1,4 @@
-"""Event notifications of a bucket: put and got. What happens in it is told by `dataplane/jobs/notifications.py`."""
+"""Handles a bucket's event notification configuration. `dataplane/jobs/notifications.py` sends the events."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ _SKIP_VALIDATION: Final = b"x-amz-skip-destination-validation"
 
 
 async def get_bucket_notification_configuration(call: Call) -> Response:
-    """GetBucketNotificationConfiguration: 200, an empty document where there is none."""
+    """Return the bucket's notification configuration, or an empty document if it has none."""
     return xml_response(notifications_document(await _subscriptions(call)))
 
 
 async def put_bucket_notification_configuration(call: Call) -> Response:
-    """PutBucketNotificationConfiguration: replaces all, and sends each destination a test event."""
+    """Replace the bucket's notification configuration and send a test event to each destination."""
     document = await call.xml_body()
     now = datetime.now(UTC) if call.services.webhooks is None else await call.services.webhooks.now()
     wanted = parse_notifications(document, new_rule_id, now)
@@ -49,7 +49,7 @@ async def put_bucket_notification_configuration(call: Call) -> Response:
 
 
 async def settle(call: Call) -> None:
-    """Before a configuration goes, with its bucket or without: what happened under it is still told."""
+    """Wait for past events to be queued under the current configuration, before it is replaced or deleted."""
     if call.services.webhooks is not None and DocumentKind.NOTIFICATION in call.bucket.documents:
         await call.services.webhooks.settle()
 
@@ -60,7 +60,10 @@ async def _subscriptions(call: Call) -> Sequence[Subscription]:
 
 
 def _require_destinations(call: Call, missing: Sequence[Destination]) -> None:
-    """AWS names them in fields alone, which no client shows: the message does so too."""
+    """Raise InvalidArgument for missing destinations.
+
+    AWS lists them only in fields that clients do not display, so the message names them too.
+    """
     if missing:
         reason = f"The tenant '{call.bucket.tenant_name}' has no webhook of this name that is switched on."
         fields = {}

@@ -1,7 +1,4 @@
-"""PutBucketPolicy, GetBucketPolicy, DeleteBucketPolicy, GetBucketPolicyStatus.
-
-Must not know: what a policy says; `dataplane.access` reads it.
-"""
+"""Handles PutBucketPolicy, GetBucketPolicy, DeleteBucketPolicy and GetBucketPolicyStatus."""
 
 from __future__ import annotations
 
@@ -21,8 +18,11 @@ _JSON = (b"content-type", b"application/json")
 
 
 async def put_bucket_policy(call: Call) -> Response:
-    """PutBucketPolicy: 204. Kept word for word, as clients compare what they read with what they wrote; only a
-    byte-order mark is dropped, which Windows puts before text, and UTF-16 becomes UTF-8."""
+    """Validate and store the bucket's policy, and respond with 204.
+
+    The text is stored verbatim, because clients compare what they read with what they wrote. The only changes are that
+    a byte order mark, which Windows adds, is removed and UTF-16 is converted to UTF-8.
+    """
     _require_own_tenant(call)
     document = await call.body.read_all(MAX_TEXT_BYTES)
     try:
@@ -37,7 +37,7 @@ async def put_bucket_policy(call: Call) -> Response:
 
 
 async def get_bucket_policy(call: Call) -> Response:
-    """GetBucketPolicy: the document as it was put."""
+    """Return the bucket's policy as it was submitted."""
     _require_own_tenant(call)
     response = await call.stored_document(DocumentKind.POLICY, "NoSuchBucketPolicy")
     response.headers = [_JSON]
@@ -45,14 +45,14 @@ async def get_bucket_policy(call: Call) -> Response:
 
 
 async def delete_bucket_policy(call: Call) -> Response:
-    """DeleteBucketPolicy: 204, also where there was none."""
+    """Delete the bucket's policy. Responds with 204 even if there was none."""
     _require_own_tenant(call)
     await call.store_document(DocumentKind.POLICY, None)
     return Response(204)
 
 
 async def get_bucket_policy_status(call: Call) -> Response:
-    """GetBucketPolicyStatus: whether policy, ACL, or the bucket's switch for public reading lets everyone in."""
+    """Report whether the bucket is public through its policy, its ACL or its public-read setting."""
     bucket = call.bucket
     text = await call.directory.read_document(bucket, DocumentKind.POLICY)
     policy = None if text is None else await read_policy(text, bucket.name)
@@ -63,6 +63,6 @@ async def get_bucket_policy_status(call: Call) -> Response:
 
 
 def _require_own_tenant(call: Call) -> None:
-    """A policy may let others do anything but this, as S3 has it: else they could take the bucket over."""
+    """Reject other tenants, as S3 does, since managing the policy would let them take over the bucket."""
     if call.tenant_id != call.bucket.tenant_id:
         raise S3Error("MethodNotAllowed")

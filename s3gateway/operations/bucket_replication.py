@@ -36,7 +36,7 @@ _STATUS: Final = b"x-amz-replication-status"
 
 
 async def put_bucket_replication(call: Call) -> Response:
-    """PutBucketReplication: 200; replaces all rules. Both buckets must exist and keep versions."""
+    """Replace all replication rules. The source and local destination buckets must exist and be versioned."""
     document = await call.xml_body(_MAX_BYTES)
     now = datetime.now(UTC) if call.services.webhooks is None else await call.services.webhooks.now()
     wanted = parse_replication(document, now, new_rule_id)
@@ -70,7 +70,7 @@ async def _local_destination(call: Call, wanted: Replication, name: str) -> Buck
 
 
 async def get_bucket_replication(call: Call) -> Response:
-    """GetBucketReplication: the document as it was put."""
+    """Return the bucket's replication configuration as it was submitted."""
     text = await call.directory.read_document(call.bucket, DocumentKind.REPLICATION)
     if text is None:
         raise S3Error("ReplicationConfigurationNotFoundError", fields={"BucketName": call.bucket.name})
@@ -79,7 +79,7 @@ async def get_bucket_replication(call: Call) -> Response:
 
 
 async def delete_bucket_replication(call: Call) -> Response:
-    """DeleteBucketReplication: 204. What waits is not copied any more."""
+    """Delete the replication configuration and respond with 204. Pending versions are no longer copied."""
     await call.store_document(DocumentKind.REPLICATION, None)
     return Response(204)
 
@@ -98,7 +98,10 @@ async def replication_headers(call: Call, version: ObjectVersion) -> list[Header
 
 
 async def require_no_replication(call: Call) -> None:
-    """Before versioning is suspended: versions without an id could not be told apart at their destination."""
+    """Raise InvalidBucketState if the bucket has replication rules.
+
+    Call this before suspending versioning, because the destination could not distinguish versions without an ID.
+    """
     text = await call.directory.read_document(call.bucket, DocumentKind.REPLICATION)
     if text is not None and read_replication(text) is not None:
         raise S3Error(
@@ -118,7 +121,7 @@ async def _require_versions(call: Call, bucket: BucketRecord) -> None:
 
 
 async def _remote_ids(call: Call, wanted: Replication) -> dict[str, int]:
-    """Return the id of the remote for each destination that is at one."""
+    """Map each remote destination to the ID of its remote endpoint."""
     rules = [rule for rule in wanted.rules if rule.remote]
     webhooks = call.services.webhooks
     known = await webhooks.remotes(call.bucket) if rules and webhooks is not None else {}

@@ -1,4 +1,4 @@
-"""GetBucketTagging, PutBucketTagging, DeleteBucketTagging."""
+"""Handles GetBucketTagging, PutBucketTagging and DeleteBucketTagging."""
 
 from __future__ import annotations
 
@@ -9,18 +9,18 @@ from s3gateway.shapes.tagging import MAX_BUCKET_TAGS, parse_tagging, tagging_doc
 
 
 async def get_bucket_tagging(call: Call) -> Response:
-    """GetBucketTagging: the tags; 404 where there are none."""
+    """Return the bucket's tags, or 404 if it has none."""
     return await call.stored_document(DocumentKind.TAGGING, "NoSuchTagSet")
 
 
 async def put_bucket_tagging(call: Call) -> Response:
-    """PutBucketTagging: replaces all tags."""
+    """Replace all tags of the bucket."""
     tags = parse_tagging(await call.xml_body(), limit=MAX_BUCKET_TAGS)
     await call.store_document(DocumentKind.TAGGING, tagging_document(tags) if tags else None)
     return Response(204)
 
 
 async def delete_bucket_tagging(call: Call) -> Response:
-    """DeleteBucketTagging: 204."""
+    """Delete the bucket's tags and respond with 204."""
     await call.store_document(DocumentKind.TAGGING, None)
     return Response(204)

@@ -1,4 +1,4 @@
-"""GetBucketVersioning and PutBucketVersioning."""
+"""Handles GetBucketVersioning and PutBucketVersioning."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from s3gateway.shapes.buckets import parse_versioning, versioning_document
 
 
 async def get_bucket_versioning(call: Call) -> Response:
-    """GetBucketVersioning: Enabled, Suspended, or an empty document for a bucket that never had it."""
+    """Return the versioning status: Enabled, Suspended, or an empty document if it was never set."""
     state = await call.objects.bucket_state(call.bucket)
     return xml_response(versioning_document(state.versioning))
 
 
 async def put_bucket_versioning(call: Call) -> Response:
-    """PutBucketVersioning: 200; 409 where object lock or replication needs it to stay enabled."""
+    """Enable or suspend versioning. Responds with 409 if Object Lock or replication requires it to stay enabled."""
     versioning = parse_versioning(await call.xml_body())
     if versioning is not Versioning.ENABLED:
         await require_no_replication(call)

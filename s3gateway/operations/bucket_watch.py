@@ -30,14 +30,16 @@ from s3gateway.routing.table import OPERATIONS
 MAX_BUCKETS: Final = 1_000
 """The largest number of buckets that a tenant may have for a watch on all of them."""
 _KEEP_ALIVE: Final = b" "
-"""Clients read lines and ignore a space before one."""
+"""The keep-alive message. Clients read lines and ignore leading spaces."""
 _ONE_BUCKET: Final = next(row for row in OPERATIONS if row.name == "ListenNotification")
 
 
 async def listen_notification(call: Call) -> Response:
-    """`events` are S3's names, also with `:*`; `prefix` and `suffix` those of the keys.
+    """Stream the events of one bucket.
 
-    With Server-Sent Events `after` or `Last-Event-ID` is a token, and `initial=true` lists the objects first.
+    The `events` parameters are S3 event names, which may end in `:*`. `prefix` and `suffix` filter the keys. With
+    Server-Sent Events, `after` or `Last-Event-ID` is the token to resume from, and `initial=true` lists the existing
+    objects first.
     """
     wanted, server_sent = Wanted(call.bucket, *_query(call)), _wants_server_sent(call)
     pieces = _pieces(call, _watches(call), wanted, server_sent=server_sent)
@@ -146,7 +148,11 @@ class _CallerBuckets:
         self._tenant_id = tenant_id
 
     async def current(self) -> Sequence[BucketRecord]:
-        """Raises `AccessDenied` once the request itself would be refused, and `InvalidArgument`."""
+        """Return the tenant's buckets in this region.
+
+        Raises `AccessDenied` if the request is no longer authorized, and `InvalidArgument` if there are too many
+        buckets.
+        """
         call = self._call
         if await _authorize_again(call, None) is None:
             raise AccessDenied("The permission to list buckets was withdrawn.")

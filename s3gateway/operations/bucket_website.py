@@ -1,4 +1,4 @@
-"""The website configuration of a bucket: put, got and deleted. `s3gateway/website/` acts on it."""
+"""Handles the website configuration of a bucket. `s3gateway/website/` serves the website."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from s3gateway.shapes.website import check_website, parse_website, website_docum
 
 
 async def get_bucket_website(call: Call) -> Response:
-    """GetBucketWebsite: 200, or 404 where there is none."""
+    """Return the bucket's website configuration, or 404 if it has none."""
     return await call.stored_document(DocumentKind.WEBSITE, "NoSuchWebsiteConfiguration")
 
 
 async def put_bucket_website(call: Call) -> Response:
-    """PutBucketWebsite: 200; replaces the configuration."""
+    """Replace the bucket's website configuration."""
     site = parse_website(await call.xml_body())
     check_website(site)
     await call.store_document(DocumentKind.WEBSITE, website_document(site))
@@ -22,6 +22,6 @@ async def put_bucket_website(call: Call) -> Response:
 
 
 async def delete_bucket_website(call: Call) -> Response:
-    """DeleteBucketWebsite: 204, also where there was none."""
+    """Delete the bucket's website configuration. Responds with 204 even if there was none."""
     await call.store_document(DocumentKind.WEBSITE, None)
     return Response(204)

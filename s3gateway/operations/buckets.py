@@ -1,7 +1,4 @@
-"""ListBuckets, CreateBucket, HeadBucket, DeleteBucket, GetBucketLocation.
-
-Must not know: how names are claimed; the directory does that.
-"""
+"""Handles ListBuckets, CreateBucket, HeadBucket, DeleteBucket and GetBucketLocation."""
 
 from __future__ import annotations
 
@@ -24,19 +21,19 @@ from s3gateway.shapes.tagging import tagging_document
 from s3gateway.xml.reader import parse
 
 MAX_BUCKETS_IN_PAGE: Final = 10_000
-"""S3's own limit of `max-buckets`, and our page where the client names none."""
+"""S3's upper limit for `max-buckets`, which is also the default page size."""
 _DECISIONS_AT_ONCE: Final = 50
-"""Of single buckets, before others have their turn: about a millisecond."""
+"""The number of buckets authorized before yielding to the event loop, about a millisecond of work."""
 _PARAMETERS: Final = ("prefix", "max-buckets", "continuation-token", "bucket-region")
 _MAX_CONFIGURATION_BYTES: Final = 64 * 1024
 _EUROPE: Final = "EU"
-"""What old clients call eu-west-1."""
+"""The legacy location constraint for eu-west-1."""
 
 
 async def list_buckets(call: Call) -> Response:
-    """ListBuckets: the buckets of the caller's tenant, in byte order of their names.
+    """List the buckets of the caller's tenant, in byte order of their names.
 
-    Who may not list all gets those that it may use, as MinIO does; AccessDenied where there are none.
+    As in MinIO, a caller that may not list all buckets gets those that it may use, or AccessDenied if there are none.
     """
     query = call.request.query
     prefix = query.find("prefix")
@@ -68,7 +65,7 @@ async def list_buckets(call: Call) -> Response:
 
 
 async def usable_buckets(call: Call, buckets: list[BucketRecord]) -> list[BucketRecord]:
-    """Those that a list may name."""
+    """Return those of the buckets that a listing may show to the caller."""
     if not call.authorization.lists_usable:
         return buckets
     await call.authorization.learn_usable(buckets)
@@ -93,10 +90,10 @@ def _max_buckets(value: str | None) -> int:
 
 
 async def create_bucket(call: Call) -> Response:
-    """CreateBucket: 200 with Location.
+    """Create a bucket and return its Location.
 
-    Who already owns the bucket gets 409 BucketAlreadyOwnedByYou, but 200 in us-east-1, as AWS has it: its ACL is then
-    as if it had just been made.
+    If the caller already owns the bucket, the response is 409 BucketAlreadyOwnedByYou. As on AWS, us-east-1 instead
+    responds with 200 and resets the bucket's ACL.
     """
     name = check_bucket_name(call.context.bucket_name)
     principal = call.context.principal
@@ -137,7 +134,10 @@ async def _configuration(call: Call) -> bytes:
 
 
 def _check_region(call: Call, constraint: str, document: bytes) -> None:
-    """This node makes buckets of its own region. us-east-1 is what clients say who mean none."""
+    """Raise unless the location constraint means this node's region.
+
+    Clients send us-east-1 by default, so it is accepted unless another region has that name.
+    """
     region = call.settings.region
     wanted = "eu-west-1" if constraint == _EUROPE else constraint
     if wanted in ("", region) or (wanted == "us-east-1" and wanted not in call.settings.region_endpoints):
@@ -158,7 +158,7 @@ def _check_region(call: Call, constraint: str, document: bytes) -> None:
 
 
 async def head_bucket(call: Call) -> Response:
-    """HeadBucket: 200 with the bucket's region."""
+    """Respond with 200 and the bucket's region."""
     return Response(
         200,
         [
@@ -170,7 +170,7 @@ async def head_bucket(call: Call) -> Response:
 
 
 async def delete_bucket(call: Call) -> Response:
-    """DeleteBucket: 204; 409 BucketNotEmpty while it holds versions or markers."""
+    """Delete the bucket and respond with 204, or with 409 BucketNotEmpty if it has versions or delete markers."""
     await settle(call)
     await deliver_before_deletion(call)
     await call.directory.delete_bucket(call.bucket, actor=call.actor)
@@ -179,5 +179,5 @@ async def delete_bucket(call: Call) -> Response:
 
 
 async def get_bucket_location(call: Call) -> Response:
-    """GetBucketLocation."""
+    """Return the bucket's region as a location constraint."""
     return xml_response(location_document(call.bucket.region))

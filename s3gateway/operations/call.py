@@ -1,7 +1,4 @@
-"""`Call`: what a handler is given.
-
-Must not know: ASGI, how a request was authenticated, single operations.
-"""
+"""Defines `Call`, the argument that every operation handler receives."""
 
 from __future__ import annotations
 
@@ -30,7 +27,7 @@ from s3gateway.xml.reader import Element, parse
 
 
 class Call:
-    """One request. Its handler gets it once the bucket of the address is found and the row's action allowed."""
+    """A request and the services needed to handle it. Handlers receive it after bucket lookup and authorization."""
 
     __slots__ = (
         "_body",
@@ -59,7 +56,7 @@ class Call:
 
     @property
     def bucket(self) -> BucketRecord:
-        """The bucket of the address. Only for operations whose row has `needs_bucket`."""
+        """The bucket that the URL names. It is available only to operations that set `needs_bucket`."""
         bucket = self.context.bucket
         assert bucket is not None, "the operation's row does not ask for a bucket"
         return bucket
@@ -70,18 +67,18 @@ class Call:
 
     @property
     def version_id(self) -> str | None:
-        """What `versionId` names, as it is stored; None where the request names no version."""
+        """The `versionId` parameter in its stored form, or None if the request has none."""
         return named_version(self.request)
 
     @property
     def tenant_id(self) -> int | None:
-        """Tenant of the caller; None for anonymous."""
+        """The ID of the caller's tenant, or None for an anonymous request."""
         principal = self.context.principal
         return None if principal is None else principal.tenant_id
 
     @property
     def owner(self) -> str:
-        """Tenant name of who owns what the request is about: the bucket with all in it, or the caller's own buckets."""
+        """The name of the bucket's tenant, or of the caller's tenant if the request has no bucket."""
         if self.context.bucket is not None:
             return self.context.bucket.tenant_name
         principal = self.context.principal
@@ -89,62 +86,61 @@ class Call:
 
     @property
     def public_access(self) -> PublicAccessBlock:
-        """That of the bucket."""
+        """The bucket's public access block."""
         return self.authorization.public_access(self.bucket)
 
     @property
     def actor(self) -> str:
-        """Who does it, for the audit trail."""
+        """The caller's name for the audit trail."""
         principal = self.context.principal
         return "anonymous" if principal is None else principal.actor
 
     @property
     def mandate(self) -> Mandate:
-        """Return the record of the caller that is stored with work which the node does later."""
+        """The record of the caller that is stored with work that the node performs later."""
         origin = origin_of(self.request, self.settings.trusted_proxies)
         return mandate_of(self.context.principal, address=origin.address, secure=bool(origin.secure))
 
     @property
     def body(self) -> RequestBody:
-        """The body, de-framed and verified as it is read. Made at first use: until then nothing is received."""
+        """The request body, decoded and verified as it is read. Nothing is received before its first use."""
         body = self._body
         if body is None:
             body = self._body = open_body(self.stream, self.request, self.context.payload, self.settings)
         return body
 
     async def xml_body(self, limit_bytes: int | None = None) -> Element:
-        """The whole body, verified, as a tree. Raises MalformedXML, MaxMessageLengthExceeded, and the body's errors."""
+        """Read, verify and parse an XML body. Raises MalformedXML, MaxMessageLengthExceeded or any body error."""
         data = await self.body.read_all(self.settings.max_xml_bytes if limit_bytes is None else limit_bytes)
         if not data:
             raise S3Error("MissingRequestBodyError")
         return parse(data)
 
     async def stored_document(self, kind: DocumentKind, absent: str, name: str = "") -> Response:
-        """The bucket's document as it is now. Raises the error called `absent` where there is none."""
+        """Respond with a current configuration document of the bucket, or raise the error code `absent`."""
         document = await self.directory.read_document(self.bucket, kind, name)
         if document is None:
             raise S3Error(absent, fields={"BucketName": self.bucket.name})
         return xml_response(document.encode())
 
     async def store_document(self, kind: DocumentKind, document: bytes | None, name: str = "") -> None:
-        """Checked, in one form; None takes it away."""
+        """Store a validated, normalised configuration document for the bucket, or delete it if `document` is None."""
         text = None if document is None else document.decode()
         await self.directory.put_document(self.bucket, kind, text, name=name, actor=self.actor)
 
     async def audit(self, action: str, after: Mapping[str, object]) -> None:
-        """Says in the audit trail what the caller has done to the address."""
+        """Record the caller's action on the request's bucket and key in the audit trail."""
         await self.directory.audit(self.bucket, self.key, action, after, actor=self.actor)
 
     async def hold(self, count: int) -> None:
-        """Takes so much of the worker's memory until the request is over. Raises `Overloaded`."""
+        """Reserve `count` bytes of the worker's memory until the request ends. Raises `Overloaded`."""
         await self.flight.hold(count)
 
     async def find_object(self, *, with_content: bool = False, wanted: Portion | None = None) -> ObjectVersion:
-        """The object of the address, or the version that the query names, for a caller who may have it.
+        """Look up the object version that the request names, and authorize access to it.
 
-        `wanted`: the only bytes of the content that will be read.
-
-        Handlers get it in no other way: only now is it known whose it is, whom its ACL lets in, and what tags it has.
+        `wanted` is the only part of the content that will be read. Handlers must use this method for the lookup,
+        because the version's owner, ACL and tags are not known before it.
         """
         version_id = named_version(self.request) if self.request.raw_query else None
         if with_content:
@@ -156,7 +152,7 @@ class Call:
 
     @contextmanager
     def refusing_markers(self) -> Iterator[None]:
-        """Around what a delete marker cannot have: it is refused as such where it is the latest version, too."""
+        """Raise MethodNotAllowed if the block finds a delete marker as the named or the latest version."""
         try:
             yield
         except MarkerNotAllowed as error:
@@ -167,9 +163,9 @@ class Call:
             raise marker_refused(self.request.method, error.delete_marker_version_id) from error
 
     async def find_bucket(self, name: str) -> BucketRecord:
-        """Another bucket than the address's (a copy source). Raises NoSuchBucket, and 301 for another region's.
+        """Look up another bucket, such as a copy source. Raises NoSuchBucket, or a 301 if it is in another region.
 
-        Allows nothing: call `authorization.require` next.
+        This does not authorize anything, so call `authorization.require` next.
         """
         bucket = await find_bucket(self.directory, self.settings, name)
         await self.authorization.learn_rules(bucket)

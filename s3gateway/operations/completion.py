@@ -1,7 +1,7 @@
-"""A reply that must not wait for its work: blanks keep the connection alive until the result is there.
+"""Keeps a connection alive with whitespace while a slow operation finishes.
 
-S3 does so for CompleteMultipartUpload: after a while it sends 200, white space, and at last the result or an `<Error>`
-document; SDKs look for it. Work that ends soon answers with its true status. Must not know: what the work is.
+S3 does this for CompleteMultipartUpload. After a delay it sends status 200, then whitespace, and finally the result or
+an `<Error>` document, which SDKs check for. An operation that finishes quickly gets its real status.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from s3gateway.xml.error_document import error_document
 from s3gateway.xml.writer import DECLARATION
 
 PATIENCE_SECONDS: Final = 5.0
-"""How long the status waits for the work; load balancers give up on silent servers after 30 seconds and more."""
+"""How long to wait for the result before sending status 200. Load balancers may time out after 30 idle seconds."""
 BLANK_SECONDS: Final = 5.0
 
 Work = Callable[[], Awaitable[Response]]
@@ -33,7 +33,7 @@ async def answer_patiently(
     patience_seconds: float = PATIENCE_SECONDS,
     blank_seconds: float = BLANK_SECONDS,
 ) -> Response:
-    """The reply of `work` (whole bytes, XML), or one that streams blanks and then its document."""
+    """Return the buffered XML response of `work` or, if it is slow, one that streams whitespace until it finishes."""
     task = asyncio.ensure_future(work())
     try:
         done, _ = await asyncio.wait({task}, timeout=patience_seconds)
@@ -47,7 +47,7 @@ async def answer_patiently(
 
 
 async def _blanks_then(call: Call, task: asyncio.Future[Response], blank_seconds: float) -> AsyncIterator[bytes]:
-    """An XML declaration may only come first: it is sent at once, and taken off the document at the end."""
+    """Yield the XML declaration, which must come first, then whitespace, and then the rest of the document."""
     try:
         yield DECLARATION.encode()
         while True:

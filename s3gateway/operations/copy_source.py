@@ -1,7 +1,4 @@
-"""The source of CopyObject, UploadPartCopy and RenameObject: named by a header, looked up, allowed, conditions checked.
-
-Must not know: what becomes of it.
-"""
+"""Looks up and authorizes the source of CopyObject, UploadPartCopy and RenameObject, and checks its preconditions."""
 
 from __future__ import annotations
 
@@ -33,7 +30,7 @@ from s3gateway.routing.addressing import parse_copy_source
 from s3gateway.shapes.encryption import COPY_SOURCE_CUSTOMER
 
 MAX_COPY_BYTES: Final = 5 * 1024**3
-"""Largest source of a CopyObject, and largest range of an UploadPartCopy: S3's own limit."""
+"""S3's size limit for the source of CopyObject and the range of UploadPartCopy."""
 
 _ENCODED_AS_FORM: Final = re.compile(r"%2[BF]", re.IGNORECASE)
 
@@ -42,7 +39,7 @@ class CopySource(NamedTuple):
     bucket: BucketRecord
     version: ObjectVersion
     named_version: bool
-    """Whether the header named a version: a copy of an old version onto its own key is a change."""
+    """Whether the header named a version. Copying an old version onto its own key counts as a change."""
 
     def headers(self) -> list[Header]:
         if not names_version(self.version, named=self.named_version):
@@ -51,7 +48,11 @@ class CopySource(NamedTuple):
 
 
 async def open_copy_source(call: Call, wanted: Portion | None = None) -> CopySource:
-    """`wanted`: all that will be copied. Raises what a GetObject of the source would, and `PreconditionFailed`."""
+    """Open the object named by x-amz-copy-source.
+
+    `wanted` is the part that will be copied. Raises the same errors as a GetObject of the source, or
+    `PreconditionFailed`.
+    """
     _refuse_range(call)
     sources = [parse_copy_source(text) for text in spellings(call.request.header(b"x-amz-copy-source") or "")]
     name, _, version_text = sources[0]
@@ -69,10 +70,10 @@ async def open_copy_source(call: Call, wanted: Portion | None = None) -> CopySou
 
 
 def spellings(source: str) -> tuple[str, ...]:
-    """What a percent-encoded source may mean, the likeliest first.
+    """Return the possible interpretations of a percent-encoded source, the most likely first.
 
-    `+` is a space to clients that encode as forms do (Go's `url.QueryEscape`, Java's `URLEncoder`), as it is to S3, and
-    itself to those that encode a path. Only the former, mostly, encode slashes and plus signs too.
+    `+` means a space to S3 and to clients that use form encoding (Go's `url.QueryEscape`, Java's `URLEncoder`). It is a
+    literal plus to clients that use path encoding. Encoded slashes or plus signs usually indicate form encoding.
     """
     path, question, version = source.partition("?")
     if "+" not in path:
@@ -88,7 +89,7 @@ async def read_first(
     version_text: str | None = None,
     wanted: Portion | None = None,
 ) -> ObjectVersion:
-    """The first of `keys` that is there for the caller. Raises what `read_source` raises of the first one."""
+    """Return the first of `keys` that exists and that the caller may read, or raise the error for the first key."""
     first, *others = keys
     try:
         return await read_source(call, bucket, first, version_text, wanted=wanted)
@@ -101,7 +102,7 @@ async def read_first(
 
 
 def _refuse_range(call: Call) -> None:
-    """A copy of everything is not what somebody wants who names a range."""
+    """Reject range headers that the operation does not support, rather than silently copying the whole object."""
     operation = call.context.operation
     whole = operation is not None and operation.name == "CopyObject"
     for name in (b"range", b"x-amz-copy-source-range") if whole else (b"range",):
@@ -121,7 +122,7 @@ async def read_source(
     with_content: bool = True,
     wanted: Portion | None = None,
 ) -> ObjectVersion:
-    """An object that the address does not name, as `Call.find_object` gives it. Raises what a GetObject of it would."""
+    """Look up and authorize an object that the URL does not name. Raises the same errors as a GetObject of it."""
     version_id = None if version_text is None else parse_version_id(version_text)
     actions = ("s3:GetObject" if version_id is None else "s3:GetObjectVersion",)
     tags = await call.authorization.existing_tags(bucket, key, version_id, actions)
@@ -152,7 +153,7 @@ async def read_source(
 async def read_target(
     call: Call, bucket: BucketRecord, link: ObjectVersion, *, with_content: bool = True, wanted: Portion | None = None
 ) -> ObjectVersion:
-    """What `link` points to, as `read_source` gives it. Raises `BrokenLink`, and AccessDenied."""
+    """Look up and authorize the target of a link. Raises `BrokenLink` or AccessDenied."""
     key, version_text = target_name(bucket.name, link.key, link.user_metadata)
     try:
         target = await read_source(call, bucket, key, version_text, with_content=with_content, wanted=wanted)
@@ -168,7 +169,7 @@ async def read_target(
 
 
 def require_conditions(call: Call, version: ObjectVersion, prefix: bytes) -> None:
-    """Those on the source, whose headers begin with `prefix`. Raises `PreconditionFailed`."""
+    """Check the source preconditions, whose headers start with `prefix`. Raises `PreconditionFailed`."""
     conditions = read_conditions(call.request.headers, prefix)
     if conditions is not None:
         moment = datetime.now(UTC)
@@ -176,7 +177,7 @@ def require_conditions(call: Call, version: ObjectVersion, prefix: bytes) -> Non
 
 
 async def require_tagging(call: Call, source: CopySource) -> None:
-    """Tags that come along are read there and put here: policies may keep either to others."""
+    """Require permission to read the source's tags and to set them on the copy, since policies can restrict either."""
     tags = source.version.tags
     reading = ("s3:GetObjectVersionTagging" if source.named_version else "s3:GetObjectTagging",)
     known = Known(source.version.version_id or "null", existing_tags=tags)

@@ -1,6 +1,6 @@
-"""Configuration of services that Anvil does not have: kept and returned, so that tools that set it find it again.
+"""Stores bucket configurations for features that Anvil does not implement, so that tools can read them back.
 
-One handler for each verb; the row of the table says which document it is about.
+There is one handler per verb. The operation's entry in the table selects the kind of document.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _MAX_ID_CHARACTERS: Final = 64
 
 
 async def get_document(call: Call) -> Response:
-    """The document, or what is in force without one; 404 where that is nothing."""
+    """Return the stored configuration or its default, or 404 if there is neither."""
     kind, form, name = _asked(call)
     if form.absent:
         return await call.stored_document(kind, form.absent, name)
@@ -30,7 +30,7 @@ async def get_document(call: Call) -> Response:
 
 
 async def put_document(call: Call) -> Response:
-    """200; replaces the document."""
+    """Replace the stored configuration."""
     kind, form, name = _asked(call)
     document = kept_document(form, await call.xml_body(_MAX_BYTES), name)
     await call.store_document(kind, document, name)
@@ -38,7 +38,7 @@ async def put_document(call: Call) -> Response:
 
 
 async def delete_document(call: Call) -> Response:
-    """204; 404 where one with that id is not there."""
+    """Delete the configuration and respond with 204, or with 404 if the given ID does not exist."""
     kind, form, name = _asked(call)
     if name and await call.directory.read_document(call.bucket, kind, name) is None:
         raise S3Error(form.absent)
@@ -47,7 +47,7 @@ async def delete_document(call: Call) -> Response:
 
 
 async def list_documents(call: Call) -> Response:
-    """A page of a hundred."""
+    """List up to 100 stored configurations of one kind."""
     kind, form, _ = _asked(call)
     token = call.request.query.get("continuation-token")
     after = decode_token(DOCUMENTS, token) if token else ""

@@ -1,8 +1,8 @@
-"""Links: an object without data whose metadata `anvil-link` names another object of the bucket, which is read instead.
+"""Implements links: empty objects whose `anvil-link` metadata names another object of the bucket to read instead.
 
-The target is named as in x-amz-copy-source, without the bucket. A link to a link is not followed, so there are no
-circles. What does not read the content is about the link itself: it is deleted, tagged, renamed and expires alone.
-`copy_source.read_target` looks the target up.
+The target has the format of x-amz-copy-source, without the bucket. A link to a link is not followed, which prevents
+cycles. Operations that do not read content, such as deletion, tagging, renaming and expiration, affect only the link.
+`copy_source.read_target` looks up the target.
 """
 
 from __future__ import annotations
@@ -34,7 +34,10 @@ def target_name(bucket: str, link_key: str, metadata: Mapping[str, str]) -> tupl
 
 
 def seen_through(link: ObjectVersion, target: ObjectVersion) -> ObjectVersion:
-    """The target with the link's mark and version: what was read can be read again, and told from a plain object."""
+    """Return the target with the link's version ID and `anvil-link` metadata.
+
+    The client can then repeat the read and distinguish the link from a plain object.
+    """
     return replace(
         target,
         version_id=link.version_id,

@@ -1,7 +1,7 @@
-"""CreateMultipartUpload, UploadPart, CompleteMultipartUpload, AbortMultipartUpload.
+"""Handles CreateMultipartUpload, UploadPart, CompleteMultipartUpload and AbortMultipartUpload.
 
-An upload always has a checksum algorithm: the one asked for, or CRC64NVME over the whole object, as S3 computes it.
-Must not know: where parts lie, how they become one object.
+An upload uses the requested checksum algorithm or, as in S3, a full-object CRC64NVME. SSE-C uploads have no default
+checksum.
 """
 
 from __future__ import annotations
@@ -50,13 +50,13 @@ from s3gateway.shapes.multipart import (
 from s3gateway.xml.reader import parse
 
 MAX_COMPLETE_BYTES: Final = 4 * 1024 * 1024
-"""10,000 parts with the longest ETag and checksum, indented."""
+"""The maximum size of a completion request. It fits 10,000 indented parts with the longest ETags and checksums."""
 MP_OBJECT_SIZE: Final = "x-amz-mp-object-size"
 _NO_VALUES: Final = frozenset((b"x-amz-checksum-algorithm", b"x-amz-checksum-type", b"x-amz-checksum-mode"))
 
 
 async def create_multipart_upload(call: Call) -> Response:
-    """CreateMultipartUpload: attributes are fixed here, bytes follow."""
+    """Start a multipart upload. The object's attributes are fixed at this point."""
     headers = call.request.headers
     attributes = await new_object(call, headers, size=None)
     asked = upload_checksum(
@@ -89,7 +89,7 @@ def parse_part_number(value: str) -> int:
 
 
 async def upload_part(call: Call) -> Response:
-    """UploadPart: replaces an earlier part of the same number."""
+    """Store a part, replacing any earlier part with the same number."""
     query = call.request.query
     number, upload_id = parse_part_number(query.get("partNumber")), query.get("uploadId")
     body = call.body
@@ -111,9 +111,10 @@ async def upload_part(call: Call) -> Response:
 
 
 def _stored_algorithm(upload: UploadRecord, sent: ChecksumAlgorithm | None) -> ChecksumAlgorithm:
-    """The checksum to keep of a part. A part may come without one where the whole object's can be combined.
+    """Return the checksum algorithm to store for a part.
 
-    Uploads with CRC64NVME take parts with any other checksum too: it is verified, and theirs is computed beside it.
+    A part needs no checksum unless the upload's checksum is composite. A CRC64NVME upload also accepts parts with any
+    other checksum, which is verified while the CRC64NVME is computed alongside it.
     """
     wanted = upload.checksum_algorithm or DEFAULT_ALGORITHM
     composite = upload.checksum_type is ChecksumType.COMPOSITE
@@ -127,7 +128,7 @@ def _stored_algorithm(upload: UploadRecord, sent: ChecksumAlgorithm | None) -> C
 
 
 async def complete_multipart_upload(call: Call) -> Response:
-    """CompleteMultipartUpload: the parts named become the object, at once or not at all. A repetition answers alike."""
+    """Atomically assemble the listed parts into the object. A repeated request returns the same result."""
     headers = call.request.headers
     upload_id = call.request.query.get("uploadId")
     conditions = await replica_of(call, write_conditions(headers))
@@ -189,7 +190,7 @@ async def complete_multipart_upload(call: Call) -> Response:
 
 
 async def _made_before(call: Call, version_id: str | None) -> ObjectVersion:
-    """What a completion that is repeated has made: opened as far as the request brings its key."""
+    """Return the version that an earlier completion created, unsealed unless its SSE-C key was not sent."""
     version = await call.objects.open(call.bucket, call.key, version_id or NULL_VERSION)
     if is_customers(version.seal) and CUSTOMER_ALGORITHM not in call.request.headers:
         return version
@@ -197,7 +198,7 @@ async def _made_before(call: Call, version_id: str | None) -> ObjectVersion:
 
 
 async def abort_multipart_upload(call: Call) -> Response:
-    """AbortMultipartUpload: 204; the parts' space is freed."""
+    """Abort the upload, free the space of its parts, and respond with 204."""
     await call.objects.abort_upload(call.bucket, call.key, call.request.query.get("uploadId"))
     return Response(204)
 
@@ -224,7 +225,7 @@ def _announced_type(call: Call) -> ChecksumType | None:
 
 
 def _announced_checksum(call: Call, kind: ChecksumType | None) -> Checksum | None:
-    """The checksum of the finished object that the headers announce; here they never speak of the XML body."""
+    """Return the checksum declared in the headers, which describes the finished object and not the XML body."""
     prefix = CHECKSUM_HEADER_PREFIX.encode()
     found = [
         (name, value)
@@ -239,10 +240,10 @@ def _announced_checksum(call: Call, kind: ChecksumType | None) -> Checksum | Non
 
 
 def _checked_parts(upload: UploadRecord, parts: tuple[CompletedPart, ...]) -> tuple[CompletedPart, ...]:
-    """Every checksum named is of the upload's algorithm.
+    """Check that the listed part checksums use the upload's algorithm, and return the parts to complete.
 
-    AWS refuses to complete a composite whose parts are named without their checksums. They were proven when the parts
-    came and are kept, so a request that does not repeat them is served.
+    Unlike AWS, Anvil completes a composite upload even if the request omits the part checksums, because they were
+    verified and stored when the parts arrived.
     """
     wanted = upload.checksum_algorithm or DEFAULT_ALGORITHM
     checked = []

@@ -1,4 +1,4 @@
-"""UploadPartCopy: a range of an object becomes a part of an upload."""
+"""Handles UploadPartCopy."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from s3gateway.shapes.copying import copy_document
 
 
 async def upload_part_copy(call: Call) -> Response:
-    """UploadPartCopy: 200 with CopyPartResult."""
+    """Copy an object or a range of it into a part of an upload, and return a CopyPartResult."""
     query = call.request.query
     number = parse_part_number(query.get("partNumber"))
     upload = await call.objects.upload(call.bucket, call.key, query.get("uploadId"))

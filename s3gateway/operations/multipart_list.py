@@ -1,4 +1,4 @@
-"""ListParts and ListMultipartUploads."""
+"""Handles ListParts and ListMultipartUploads."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _MAX_INTEGER: Final = 2**31 - 1
 
 
 async def list_parts(call: Call) -> Response:
-    """ListParts: the parts that an upload has so far, by number."""
+    """List the parts uploaded so far, ordered by part number."""
     query = call.request.query
     limit = parse_limit(query, "max-parts", "max-parts")
     after = _part_number_marker(query.get("part-number-marker"))
@@ -47,7 +47,7 @@ def _part_number_marker(value: str) -> int:
 
 
 async def list_multipart_uploads(call: Call) -> Response:
-    """ListMultipartUploads: by key, then by upload id. An upload-id-marker counts only with a key-marker."""
+    """List the open uploads by key and then by upload ID. `upload-id-marker` is ignored without `key-marker`."""
     query = call.request.query
     request = ListingRequest(
         bucket=call.bucket.name,

@@ -1,7 +1,7 @@
-"""The steps between the authorization of a write and the engine, which every new object passes.
+"""Applies the rules that every new object must pass after authorization and before it reaches the engine.
 
-PutObject, copies, uploads in parts, forms, archive entries, the native API and delegated writes all call them, so a
-rule that is added here holds for all of them. The engine applies object lock and quotas in its transaction.
+PutObject, copies, multipart uploads, forms, archive entries, the native API and delegated writes all use this module,
+so a rule added here applies to all of them. The engine enforces Object Lock and quotas itself.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""GetObjectAttributes: what is known of a version, without its bytes."""
+"""Handles GetObjectAttributes, which returns a version's attributes without its data."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from s3gateway.shapes.attributes import PartWindow, attributes_document, parse_a
 
 
 async def get_object_attributes(call: Call) -> Response:
-    """GetObjectAttributes: ETag, checksum, parts, storage class and size, as asked for."""
+    """Return the requested attributes of a version: ETag, checksum, parts, storage class or size."""
     request = call.request
     wanted = parse_attribute_names(request.header(b"x-amz-object-attributes"))
     window = PartWindow(

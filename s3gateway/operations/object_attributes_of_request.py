@@ -1,7 +1,7 @@
-"""What a writing request says about its object besides the bytes: headers -> `ObjectAttributes`. Pure.
+"""Converts the headers of PutObject, CopyObject and CreateMultipartUpload to `ObjectAttributes`.
 
-PutObject, CopyObject and CreateMultipartUpload share it. Headers of features that are not served are refused by name:
-a header that asks for protection or secrecy must never be taken for granted. Must not know: bodies, the engine.
+Headers of unsupported features are rejected by name, because a request for protection or encryption must never be
+silently ignored.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _NOTHING_TO_STORE: Final = frozenset(
         b"x-amz-website-redirect-location",
     )
 )
-"""x-amz-* headers that need no look here: transport, or read elsewhere."""
+"""The x-amz-* headers that can be skipped here, because they concern the transport or are read elsewhere."""
 
 _TAGGING: Final = b"x-amz-tagging"
 _STORAGE_CLASS: Final = b"x-amz-storage-class"
@@ -56,7 +56,10 @@ _WRITE_OFFSET: Final = b"x-amz-write-offset-bytes"
 def parse_attributes(
     headers: Mapping[bytes, bytes], *, bucket: BucketRecord, owner: str, settings: GatewaySettings, now: datetime | None
 ) -> ObjectAttributes:
-    """Raises `S3Error` for whatever cannot be kept as asked. `now` is what retention dates are compared with."""
+    """Parse a new object's attributes from its headers.
+
+    Retention dates are compared with `now`. Raises `S3Error` if an attribute cannot be stored as requested.
+    """
     content = content_headers(headers)
     for name in headers:
         if name.startswith(b"x-amz-") and name not in _NOTHING_TO_STORE:
@@ -82,7 +85,7 @@ def parse_attributes(
 
 @lru_cache(maxsize=1024)
 def _plain(owner: str) -> ObjectAttributes:
-    """Most small writes set nothing at all: one shared value an owner."""
+    """Return an owner's default attributes. They are cached because most small writes set no attributes."""
     return ObjectAttributes(owner=owner)
 
 
@@ -100,7 +103,7 @@ def storage_class(headers: Mapping[bytes, bytes]) -> str:
 def _object_lock(
     headers: Mapping[bytes, bytes], bucket: BucketRecord, now: datetime | None
 ) -> tuple[Retention | None, bool | None]:
-    """Retention and legal hold."""
+    """Parse the retention and legal hold headers."""
     names = [name for name in headers if name.startswith(_LOCK_PREFIX)]
     if not names:
         return None, None

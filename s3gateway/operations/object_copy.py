@@ -1,7 +1,4 @@
-"""CopyObject: a version of one key becomes the current version of another (or the same) key.
-
-Must not know: whether bytes move; the engine shares them where it can.
-"""
+"""Handles CopyObject. The engine shares the stored data between source and copy when it can."""
 
 from __future__ import annotations
 
@@ -34,19 +31,19 @@ _CHANGES = frozenset(
         b"x-amz-website-redirect-location",
     )
 )
-"""Headers that make a copy of an object onto itself a change."""
+"""The headers that make copying an object onto itself a valid change."""
 
 
 class PlannedCopy(NamedTuple):
     source: CopySource
     attributes: ObjectAttributes
-    """Of the copy."""
+    """The attributes of the new object."""
     algorithm: ChecksumAlgorithm | None
-    """Of a checksum that the source may not have."""
+    """The requested checksum algorithm, which may differ from that of the source."""
 
 
 async def copy_object(call: Call) -> Response:
-    """CopyObject: 200 with CopyObjectResult."""
+    """Copy a version to the request's key and return a CopyObjectResult."""
     source, attributes, algorithm = await plan_copy(call)
     result = await call.objects.copy(
         source.bucket,
@@ -66,7 +63,7 @@ async def copy_object(call: Call) -> Response:
 
 
 async def plan_copy(call: Call) -> PlannedCopy:
-    """What the request's headers ask for, allowed and with the memory that it takes."""
+    """Validate and authorize the copy that the headers describe, and reserve the memory for it."""
     headers = call.request.headers
     replace_metadata = _directive(headers, _METADATA_DIRECTIVE)
     replace_tags = _directive(headers, _TAGGING_DIRECTIVE)
@@ -102,7 +99,7 @@ async def plan_copy(call: Call) -> PlannedCopy:
 
 
 def _directive(headers: Mapping[bytes, bytes], name: bytes) -> bool:
-    """Whether the directive is REPLACE; COPY is the default."""
+    """Return whether a directive header is REPLACE rather than the default, COPY."""
     raw = headers.get(name)
     if raw is None:
         return False
@@ -128,9 +125,10 @@ def _changes(headers: Mapping[bytes, bytes]) -> bool:
 def _attributes(
     asked: ObjectAttributes, source: CopySource, *, replace_metadata: bool, replace_tags: bool
 ) -> ObjectAttributes:
-    """Metadata and tags of the source or of the request, each by its directive; the rest always of the request.
+    """Return the copy's attributes, taking metadata and tags from the source unless their directive is REPLACE.
 
-    A website redirect is never copied, nor are storage class and locks: as S3 has it.
+    All other attributes come from the request. As in S3, the website redirect, storage class and locks are never
+    copied.
     """
     version = source.version
     kept = asked

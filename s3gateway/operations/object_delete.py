@@ -1,7 +1,4 @@
-"""DeleteObject and DeleteObjects.
-
-Must not know: what a delete does to versions and bytes; the engine decides in one transaction.
-"""
+"""Handles DeleteObject and DeleteObjects. The engine applies the deletions in one transaction."""
 
 from __future__ import annotations
 
@@ -26,11 +23,14 @@ from s3gateway.routing.addressing import check_key
 from s3gateway.shapes.deleting import DeleteResultWriter, parse_delete
 
 _MAX_DELETE_BYTES: Final = 4 * 1024 * 1024
-"""1,000 keys of 1,024 bytes, percent-encoded or escaped as XML, with versions and conditions."""
+"""The maximum size of a DeleteObjects body, sized for 1,000 escaped 1,024-byte keys with versions and conditions."""
 
 
 async def delete_object(call: Call) -> Response:
-    """DeleteObject: 204, also for a missing key unless If-Match is given; a delete marker in a versioned bucket."""
+    """Delete an object, or add a delete marker in a versioned bucket.
+
+    The response is 204 even for a missing key, unless If-Match is given.
+    """
     headers = call.request.headers
     conditions = delete_conditions(headers)
     if REPLICA in headers or IMPORT in headers:
@@ -48,7 +48,7 @@ async def delete_object(call: Call) -> Response:
 
 
 async def delete_objects(call: Call) -> Response:
-    """DeleteObjects: up to 1,000 keys, each allowed or refused on its own; 200 with DeleteResult."""
+    """Delete up to 1,000 keys, authorizing each separately, and return a DeleteResult."""
     if not call.body.vouched_for:
         raise S3Error("InvalidRequest", "Missing required header for this request: Content-MD5 OR x-amz-checksum-*")
     request = parse_delete(await call.xml_body(_MAX_DELETE_BYTES))
@@ -73,7 +73,7 @@ async def delete_objects(call: Call) -> Response:
 
 
 async def refused_deletions(call: Call, items: Sequence[DeleteItem]) -> dict[int, S3Error]:
-    """By position, those that the caller may not delete."""
+    """Return the errors for the items that the caller may not delete, keyed by position."""
     refused: dict[int, S3Error] = {}
     deletions: dict[int, Access] = {}
     for position, item in enumerate(items):

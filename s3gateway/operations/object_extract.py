@@ -1,8 +1,7 @@
-"""PutObject of an archive that is to be unpacked, as MinIO has it: each file of a tar becomes an object.
+"""Unpacks a tar archive sent with PutObject into one object per file, as MinIO does.
 
-Source: MinIO's documentation of `X-Amz-Meta-Snowball-Auto-Extract`. Entries are stored one after the other as they
-come, each through the steps of a PutObject of its own and with its own line in the access log.
-Must not know: how a tar is read.
+Entries are stored as they arrive. Each passes through the steps of PutObject and gets its own access log line. See
+MinIO's documentation of `X-Amz-Meta-Snowball-Auto-Extract`.
 """
 
 from __future__ import annotations
@@ -37,10 +36,10 @@ logger = logging.getLogger(__name__)
 
 EXTRACT: Final = USER_METADATA_PREFIX + EXTRACT_METADATA.encode()
 MAX_ENTRIES: Final = 100_000
-"""In one archive: the client waits for all of them."""
+"""The maximum number of entries in an archive. The client waits until all of them are stored."""
 
 _TOGETHER: Final = 64
-"""Small files that are stored at a time: they share a commit."""
+"""The maximum number of small files stored concurrently, so that they share a commit."""
 _TOGETHER_BYTES: Final = 256 * 1024
 _SMALL_BYTES: Final = 64 * 1024
 
@@ -58,7 +57,10 @@ _OF_THE_ARCHIVE: Final = (
     b"content-disposition",
     b"content-md5",
 )
-"""What such headers begin with: all others are meant for its objects (metadata, tags, locks, encryption ...)."""
+"""The prefixes of headers that describe the archive itself.
+
+All other headers, such as metadata, tags, locks and encryption, apply to the extracted objects.
+"""
 
 
 def asks_to_extract(headers: Mapping[bytes, bytes]) -> bool:
@@ -66,7 +68,7 @@ def asks_to_extract(headers: Mapping[bytes, bytes]) -> bool:
 
 
 class _VerifiedSource:
-    """The plain bytes of a body, each given to its digests on the way."""
+    """A `PieceSource` that updates a request body's digests as it reads the payload."""
 
     def __init__(self, body: RequestBody) -> None:
         self._digests = body.digests
@@ -87,7 +89,7 @@ def _feed(digests: Sequence[Digest], piece: bytes) -> None:
 
 
 class _Wanted(NamedTuple):
-    """A file or folder that may be stored."""
+    """An archive entry that has been authorized and is ready to be stored."""
 
     entry: TarEntry
     attributes: ObjectAttributes
@@ -116,14 +118,14 @@ class _Extraction:
         self._shared = {name: value for name, value in asked.items() if not name.startswith(_OF_THE_ARCHIVE)}
         self._unlogged: list[Subrequest] = []
         self._waiting: dict[str, _Wanted] = {}
-        """By key."""
+        """The entries of the next batch, by key."""
         self._waiting_bytes = 0
         self._storing: dict[asyncio.Task[None], TarEntry] = {}
-        """While these wait for their commit, the next ones are read."""
+        """The writes in progress. The next entries are read while these wait for their commit."""
         self.stored = self.skipped = 0
 
     async def store(self, entry: TarEntry) -> None:
-        """Raises S3Error for this entry or one before it, by name."""
+        """Queue an entry for storage. Raises an `S3Error` that names this or an earlier entry if one fails."""
         if entry.folder and (self._ignores_folders or not entry.name.strip("./")):
             return
         key = ""
@@ -147,17 +149,17 @@ class _Extraction:
             await self._begin()
 
     async def flush(self) -> None:
-        """Stores what waits. Raises as `store`, once all of it has ended."""
+        """Store the queued entries and wait for all writes to end. Raises the same errors as `store`."""
         await self._begin()
         await self._settle()
 
     async def end(self) -> None:
-        """Stop storing, and log what was stored before the request broke off."""
+        """Cancel any running writes and log the entries that were stored."""
         await end(*self._storing)
         await self._log()
 
     async def _begin(self) -> None:
-        """Begins to store what waits, once all before it is stored."""
+        """Wait for the previous batch and then start storing the queued entries."""
         waiting, self._waiting, self._waiting_bytes = self._waiting, {}, 0
         await self._settle()
         self._storing = {asyncio.create_task(self._put(key, each)): each.entry for key, each in waiting.items()}
@@ -204,7 +206,7 @@ class _Extraction:
         self._unlogged.append(Subrequest(kind, key, result.version_id, result.size, result.etag))
 
     def _fail(self, entry: TarEntry, error: BaseException) -> None:
-        """Raises it, unless it is the entry's own and may be ignored."""
+        """Raise the error, or skip the entry if errors are to be ignored and this one affects only the entry."""
         if not isinstance(error, DomainError | S3Error):
             raise error
         failure = to_s3_error(error) if isinstance(error, DomainError) else error
@@ -214,7 +216,7 @@ class _Extraction:
 
 
 async def extract_archive(call: Call) -> Response:
-    """200 with the MD5 of the archive as ETag, once all is stored. What came before a refused entry stays."""
+    """Store all entries and respond with the archive's MD5 as the ETag. Entries stored before a failure remain."""
     body = call.body
     body.expect_object(default=None)
     if body.length is not None and body.length < call.settings.segment_bytes:
@@ -253,7 +255,10 @@ async def _extract(extraction: _Extraction, reader: TarReader) -> None:
 
 
 def _key(entry: TarEntry, prefix: str) -> str:
-    """`./a//b` is `a/b`; a folder ends in a slash. Raises for names that lead out, and what `check_key` raises."""
+    """Return an entry's normalised key, such as `a/b` for `./a//b`.
+
+    A folder's key ends with a slash. Raises `S3Error` for a name that contains `..`, and any error from `check_key`.
+    """
     steps = [step for step in entry.name.split("/") if step not in ("", ".")]
     if ".." in steps or not steps:
         raise S3Error("InvalidRequest", "Its name has '..' in it, or nothing at all.")

@@ -1,6 +1,6 @@
-"""Reply headers of an object version: what GET and HEAD say about it, and what a write answers. Pure.
+"""Builds the response headers that describe an object version, for reads and writes.
 
-Lists of ready byte pairs: built once where they are constant, by few look-ups where they are not.
+Headers are lists of byte pairs. Constant pairs are built only once.
 """
 
 from __future__ import annotations
@@ -32,7 +32,10 @@ _CHECKSUM_NAME: Final = {algorithm: HEADER_OF[algorithm].encode() for algorithm 
 
 
 def is_encrypted(version: ObjectVersion, default: bool) -> bool:
-    """`default` is for a version that was looked up without its content (HEAD): how the node stores."""
+    """Return whether a version is encrypted at rest.
+
+    If it was loaded without its content, as for HEAD, return `default`, which is the node's setting.
+    """
     if version.inline is not None:
         return version.inline.encryption is not None
     if version.blob is not None:
@@ -43,7 +46,10 @@ def is_encrypted(version: ObjectVersion, default: bool) -> bool:
 
 
 def encryption_headers(seal: ObjectSeal | None, *, encrypts: bool, written: bool = False) -> list[Header]:
-    """How an object is encrypted. `encrypts`: whether the server does so by itself; `written`: in answer to a write."""
+    """Return the server-side encryption headers.
+
+    `encrypts` is whether the node encrypts at rest, and `written` is whether the response is to a write.
+    """
     if seal is None:
         return [SSE_S3] if encrypts else []
     if seal.kind is SealKind.CUSTOMER:
@@ -57,9 +63,9 @@ def encryption_headers(seal: ObjectSeal | None, *, encrypts: bool, written: bool
 
 
 def object_headers(version: ObjectVersion, *, encrypts: bool, named: bool = False) -> list[Header]:
-    """The headers of a 200 or 206, without length, range and checksums.
+    """Return the headers of a 200 or 206 response, except for the length, range and checksums.
 
-    `encrypts`: whether the node seals what it stores; `named`: the request named the version.
+    `encrypts` is whether the node encrypts at rest, and `named` is whether the request named the version.
     """
     headers = [
         (b"last-modified", http_date(version.last_modified)),
@@ -89,7 +95,7 @@ def object_headers(version: ObjectVersion, *, encrypts: bool, named: bool = Fals
 
 
 def restore_headers(version: ObjectVersion, now: datetime) -> list[Header]:
-    """x-amz-restore of an archived object that is restored at this moment."""
+    """Return the x-amz-restore header if the version is archived and currently restored."""
     until = restored_at(now, version.storage_class, version.restored_until)
     if until is None:
         return []
@@ -104,24 +110,24 @@ def checksum_headers(checksum: Checksum) -> list[Header]:
 
 
 def names_version(version: ObjectVersion, *, named: bool) -> bool:
-    """Whether a reply about `version` names it: in a bucket that never had versioning only where the request did."""
+    """Return whether a response includes the version ID. In a never-versioned bucket, only if the request did."""
     return named or bool(version.version_id) or version.in_versioned_bucket
 
 
 def read_version_headers(version: ObjectVersion, *, named: bool) -> list[Header]:
-    """x-amz-version-id of what was read."""
+    """Return the x-amz-version-id header for a read, if it applies."""
     return version_headers(version.version_id) if names_version(version, named=named) else []
 
 
 def version_headers(version_id: str | None) -> list[Header]:
-    """x-amz-version-id of what was changed or deleted; none in a bucket that never had versioning."""
+    """Return the x-amz-version-id header for a change or deletion, or none if the bucket was never versioned."""
     return [] if version_id is None else [(_VERSION_ID, version_header(version_id))]
 
 
 def stored_headers(
     etag: str, checksum: Checksum | None, version_id: str | None, *, encrypts: bool, seal: ObjectSeal | None = None
 ) -> list[Header]:
-    """Of the reply to a write of a whole object."""
+    """Return the response headers for a write of a whole object."""
     headers = [(b"etag", b'"%b"' % etag.encode())]
     if seal is not None:
         headers += encryption_headers(seal, encrypts=encrypts, written=True)
@@ -135,5 +141,5 @@ def stored_headers(
 
 
 def written_version_headers(version_id: str | None) -> list[Header]:
-    """x-amz-version-id of a write: S3 names no null version there (suspended versioning)."""
+    """Return the x-amz-version-id header for a write. S3 omits it for the null version of suspended versioning."""
     return version_headers(version_id) if version_id else []

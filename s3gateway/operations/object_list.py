@@ -1,7 +1,4 @@
-"""ListObjects, ListObjectsV2, ListObjectVersions: parameters, pages, documents.
-
-Must not know: how a page is found; the engine answers in byte order of UTF-8 keys.
-"""
+"""Handles ListObjects, ListObjectsV2 and ListObjectVersions. Keys are listed in UTF-8 byte order."""
 
 from __future__ import annotations
 
@@ -30,7 +27,7 @@ _MAX_INTEGER: Final = 2**31 - 1
 
 
 def parse_limit(query: Query, name: str, argument: str) -> int:
-    """`max-keys` and its like: 0 ... 2147483647, at most 1,000 of them honoured."""
+    """Parse a page size such as `max-keys`. Values from 0 to 2147483647 are accepted and capped at 1,000."""
     value = query.get(name)
     if not value:
         return MAX_KEYS
@@ -41,7 +38,7 @@ def parse_limit(query: Query, name: str, argument: str) -> int:
 
 
 def parse_encoding(query: Query) -> bool:
-    """Whether keys are to be percent-encoded in the document."""
+    """Return whether `encoding-type` requests percent-encoded keys in the response."""
     value = query.get("encoding-type")
     if value and value.lower() != "url":
         raise invalid_argument("encoding-type", value, "Invalid Encoding Method specified in Request")
@@ -71,7 +68,7 @@ async def _page(call: Call, request: ListingRequest, after: str) -> ObjectPage:
 
 
 async def visible_page(call: Call, *, prefix: str, delimiter: str, after: str, limit: int) -> ObjectPage:
-    """Of the keys those that the caller may see."""
+    """Return a page of the objects that the caller may see."""
     visible = call.authorization.visible
     wanted: Any = {"prefix": prefix, "delimiter": delimiter, "after": after, "limit": limit}
     if visible is not None:
@@ -81,7 +78,7 @@ async def visible_page(call: Call, *, prefix: str, delimiter: str, after: str, l
 
 
 class VisibleObjects:
-    """An `ObjectLister` of the request's bucket that knows only what the caller may see."""
+    """An `ObjectLister` for the request's bucket that lists only the objects that the caller may see."""
 
     def __init__(self, call: Call) -> None:
         self._call = call
@@ -93,7 +90,7 @@ class VisibleObjects:
 
 
 async def list_objects(call: Call) -> Response:
-    """ListObjects (version 1): marker, NextMarker with a delimiter."""
+    """List objects with version 1 pagination, which uses `marker` and returns NextMarker if there is a delimiter."""
     request = _listing_request(call)
     marker = call.request.query.get("marker")
     page = await _page(call, request, marker)
@@ -103,7 +100,7 @@ async def list_objects(call: Call) -> Response:
 
 
 async def list_objects_v2(call: Call) -> Response:
-    """ListObjectsV2: opaque tokens; start-after counts only on the first page."""
+    """List objects with opaque continuation tokens. `start-after` applies only to the first page."""
     request = _listing_request(call)
     query = call.request.query
     token, start_after = query.find("continuation-token"), query.find("start-after")
@@ -123,7 +120,7 @@ async def list_objects_v2(call: Call) -> Response:
 
 
 async def list_object_versions(call: Call) -> Response:
-    """ListObjectVersions: key-marker and version-id-marker name the last row of the page before."""
+    """List object versions, continuing after the entry that `key-marker` and `version-id-marker` name."""
     request = _listing_request(call)
     query = call.request.query
     key_marker, version_marker = query.get("key-marker"), query.find("version-id-marker")

@@ -1,7 +1,4 @@
-"""Object lock: retention and legal hold of a version, and the configuration of a bucket.
-
-Must not know: what a lock forbids; the engine refuses it wherever a version would go.
-"""
+"""Handles the Object Lock operations for retention, legal holds and bucket defaults. The engine enforces the locks."""
 
 from __future__ import annotations
 
@@ -26,14 +23,14 @@ from s3gateway.shapes.object_lock import (
 
 
 def bypasses_governance(call: Call, key: str) -> bool:
-    """Governance retentions give way to who asks for it and has the right to."""
+    """Return whether the request asks to bypass governance retention and the caller is allowed to do so."""
     asked = (call.request.header(b"x-amz-bypass-governance-retention") or "").lower() == "true"
     access = Access(OBJECT_BYPASS_GOVERNANCE, ("s3:BypassGovernanceRetention",), call.bucket, key)
     return asked and call.authorization.may(access)
 
 
 async def get_object_retention(call: Call) -> Response:
-    """GetObjectRetention: also one that is over; 404 where the version never had any."""
+    """Return a version's retention, even if it has expired, or 404 if it has none."""
     version = await _locked_version(call)
     if not version.lock_mode or version.retain_until is None:
         raise S3Error("NoSuchObjectLockConfiguration")
@@ -41,7 +38,7 @@ async def get_object_retention(call: Call) -> Response:
 
 
 async def put_object_retention(call: Call) -> Response:
-    """PutObjectRetention: prolongs; with the bypass it also shortens GOVERNANCE, changes its mode or takes it off."""
+    """Set or extend a retention. With the bypass, GOVERNANCE can also be shortened, removed or changed in mode."""
     retention = parse_retention(await call.xml_body(), datetime.now(UTC))
     await _require_lock(call, Lock(retention))
     await call.objects.put_retention(
@@ -51,7 +48,7 @@ async def put_object_retention(call: Call) -> Response:
 
 
 async def get_object_legal_hold(call: Call) -> Response:
-    """GetObjectLegalHold: ON or OFF; 404 where nobody ever named one."""
+    """Return a version's legal hold status, ON or OFF, or 404 if it was never set."""
     version = await _locked_version(call)
     if version.legal_hold is None:
         raise S3Error("NoSuchObjectLockConfiguration")
@@ -59,7 +56,7 @@ async def get_object_legal_hold(call: Call) -> Response:
 
 
 async def put_object_legal_hold(call: Call) -> Response:
-    """PutObjectLegalHold."""
+    """Place or remove a legal hold on a version."""
     on = parse_legal_hold(await call.xml_body())
     await _require_lock(call, Lock(legal_hold=on))
     await call.objects.put_legal_hold(call.bucket, call.key, call.version_id, on=on)
@@ -67,7 +64,7 @@ async def put_object_legal_hold(call: Call) -> Response:
 
 
 async def get_object_lock_configuration(call: Call) -> Response:
-    """GetObjectLockConfiguration: that it is enabled, and what new versions are kept for by default."""
+    """Return the bucket's Object Lock status and default retention, or 404 if Object Lock is not enabled."""
     state = await call.objects.bucket_state(call.bucket)
     if not state.object_lock:
         raise S3Error("ObjectLockConfigurationNotFoundError", fields={"BucketName": call.bucket.name})
@@ -75,7 +72,7 @@ async def get_object_lock_configuration(call: Call) -> Response:
 
 
 async def put_object_lock_configuration(call: Call) -> Response:
-    """PutObjectLockConfiguration: enables it for good where versioning is enabled, and replaces the default."""
+    """Permanently enable Object Lock on a versioned bucket and replace its default retention."""
     default = parse_lock_configuration(await call.xml_body())
     # The region first: it alone knows the versioning, and from then on refuses to suspend it.
     await call.objects.set_object_lock(call.bucket, default)
@@ -85,7 +82,7 @@ async def put_object_lock_configuration(call: Call) -> Response:
 
 
 async def _require_lock(call: Call, lock: Lock) -> None:
-    """Decide the request again with the lock from its body, which the first decision had to leave open."""
+    """Authorize the request again with the lock from its body, which was unknown during the first check."""
     operation = call.context.operation
     assert operation is not None, "it was found before its handler"
     if call.authorization.evaluates_policies:
@@ -94,7 +91,7 @@ async def _require_lock(call: Call, lock: Lock) -> None:
 
 
 async def _locked_version(call: Call) -> ObjectVersion:
-    """The version of the address, in a bucket that has object lock."""
+    """Return the version that the request names. Raises InvalidRequest if the bucket has no Object Lock."""
     if not (await call.objects.bucket_state(call.bucket)).object_lock:
         raise no_object_lock()
     return await call.find_object()

@@ -1,7 +1,7 @@
-"""GetObject and HeadObject: one version of an object, whole or a part of it.
+"""Handles GetObject and HeadObject for a whole version, a range or a part.
 
-Hot: a plain GET of a small object looks up the version, builds eight header pairs and returns its bytes.
-Must not know: how bytes are stored; the engine hands out verified plain bytes.
+This is a hot path. A plain GET of a small object looks up the version, builds eight headers and returns the data, which
+the engine has already decrypted and verified.
 """
 
 from __future__ import annotations
@@ -42,12 +42,12 @@ _OVERRIDES: Final = {
 
 
 async def get_object(call: Call) -> Response:
-    """GetObject: 200, 206 (Range, partNumber), 304, 404, 405, 412, 416."""
+    """Return an object (200) or a range or part of it (206). Other statuses include 304, 404, 405, 412 and 416."""
     return await _answer(call, with_body=True)
 
 
 async def head_object(call: Call) -> Response:
-    """HeadObject: as GetObject without the bytes."""
+    """Return the same status and headers as GetObject, without the body."""
     return await _answer(call, with_body=False)
 
 
@@ -107,7 +107,7 @@ async def _answer(call: Call, *, with_body: bool) -> Response:
 
 
 async def _find(call: Call, *, with_body: bool, part_number: str | None) -> ObjectVersion:
-    """The version that is meant, for who may read it. Parts and body are looked up only where they are needed."""
+    """Look up and authorize the version to read, following a link. Its content is loaded only if needed."""
     headers = call.request.headers
     reads = with_body or _asks_for_checksum(call.request)
     # A hidden checksum may have to be made of those of the parts.
@@ -125,7 +125,10 @@ async def _find(call: Call, *, with_body: bool, part_number: str | None) -> Obje
 
 
 def _wanted(headers: Mapping[bytes, bytes], part_number: str | None) -> Portion | None:
-    """None where all of the object may be the answer. What is malformed is refused later, to who may have it."""
+    """Return the part or range to load, or None if the whole object may be needed.
+
+    Malformed values are rejected later, after authorization.
+    """
     if part_number is not None:
         return _as_number(part_number)
     asked = headers.get(b"range")
@@ -133,7 +136,7 @@ def _wanted(headers: Mapping[bytes, bytes], part_number: str | None) -> Portion 
 
 
 class Begun:
-    """Pieces of which the first was read already."""
+    """An async iterator that yields a prefetched first piece and then the rest of a generator."""
 
     __slots__ = ("_first", "_rest")
 
@@ -159,7 +162,7 @@ def _asks_for_checksum(request: S3Request) -> bool:
 
 
 def _encryption_asked(request: S3Request) -> S3Error:
-    """How an object is encrypted is said when it is written."""
+    """Build the error for an x-amz-server-side-encryption header on a read. It is valid only on writes."""
     name = SSE.decode()
     return invalid_argument(name, request.header(SSE) or "", f"{name} header is not supported for this operation.")
 
@@ -190,8 +193,10 @@ def _parse_part_number(value: str) -> int:
 
 
 def _part(version: ObjectVersion, number: int, headers: list[Header]) -> tuple[tuple[int, int], Checksum | None]:
-    """Interval and checksum of part `number`, which `version` was looked up for. An object that was not uploaded in
-    parts is its own part 1."""
+    """Return the byte interval and checksum of part `number`, for which `version` must have been loaded.
+
+    An object that was not uploaded in parts counts as part 1.
+    """
     count = version.part_count or 1
     if number > count:
         raise S3Error("InvalidPartNumber", fields={"ActualPartCount": str(count), "PartNumberRequested": str(number)})
@@ -214,7 +219,7 @@ def _range(version: ObjectVersion, header: str, if_range: bytes | None) -> tuple
 
 
 def _same_representation(version: ObjectVersion, validator: str) -> bool:
-    """If-Range (RFC 9110 13.1.5): a download is resumed only if the object is still the same."""
+    """Return whether an If-Range validator matches, so that a download can resume (RFC 9110, section 13.1.5)."""
     moment = None if validator.startswith(('"', "W/")) else parse_http_date(validator)
     if moment is not None:
         return version.last_modified.replace(microsecond=0) == moment
@@ -222,7 +227,7 @@ def _same_representation(version: ObjectVersion, validator: str) -> bool:
 
 
 def _override(call: Call, query: Query, headers: list[Header]) -> list[Header]:
-    """response-* parameters replace reply headers; only who signed the URL may say so."""
+    """Apply the response-* query parameters to the response headers. Anonymous requests may not use them."""
     overrides = {_OVERRIDES[name]: sendable(value) for name, value in query.pairs if name in _OVERRIDES}
     if not overrides:
         return headers

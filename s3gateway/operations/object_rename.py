@@ -1,7 +1,7 @@
-"""RenameObject: an object gets another key of its bucket, with all that belongs to it.
+"""Handles RenameObject, which moves an object and its attributes to another key of its bucket in one transaction.
 
-AWS has it in directory buckets only, and asks for a session that may write there. Here it needs the rights to read and
-to delete the old key and to write the new one. Must not know: what moves; the engine does it in one transaction.
+AWS supports it only in directory buckets, with a read-write session. Anvil requires permission to read and delete the
+old key and to write the new one.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ _CONDITIONS: Final = (IF_MATCH, IF_NONE_MATCH, IF_MODIFIED_SINCE, IF_UNMODIFIED_
 
 
 async def rename_object(call: Call) -> Response:
-    """RenameObject: 200 without a body, also where the same client token has done it before."""
+    """Rename an object and respond with an empty 200. A retry with the same client token also succeeds."""
     headers, bucket = call.request.headers, call.bucket
     literal, keys = _source_keys(headers)
     token = _client_token(headers)
@@ -74,9 +74,9 @@ async def rename_object(call: Call) -> Response:
 
 
 def _source_keys(headers: Mapping[bytes, bytes]) -> tuple[str, list[str]]:
-    """The key with its plus signs as they are, and all that it may mean, the likeliest first.
+    """Return the source key with literal plus signs, and all its possible interpretations, the most likely first.
 
-    Percent-encoded, without the bucket: there is only one.
+    The header is percent-encoded and does not include the bucket.
     """
     raw = headers.get(_SOURCE, b"")
     if not raw:
@@ -86,7 +86,7 @@ def _source_keys(headers: Mapping[bytes, bytes]) -> tuple[str, list[str]]:
 
 
 def _client_token(headers: Mapping[bytes, bytes]) -> str:
-    """ "" where there is none."""
+    """Return the validated x-amz-client-token, or "" if there is none."""
     raw = headers.get(_TOKEN)
     if raw is None:
         return ""
@@ -97,6 +97,6 @@ def _client_token(headers: Mapping[bytes, bytes]) -> str:
 
 
 def _digest(headers: Mapping[bytes, bytes], old_key: str, new_key: str) -> bytes:
-    """Of all that a client asks for with its token."""
+    """Hash the keys and preconditions of a rename, to detect reuse of a client token for another request."""
     asked = [headers.get(prefix + name, b"") for prefix in (b"", OF_RENAME_SOURCE) for name in _CONDITIONS]
     return hashlib.sha256(b"\0".join((old_key.encode(), new_key.encode(), *asked))).digest()

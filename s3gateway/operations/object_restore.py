@@ -1,7 +1,7 @@
-"""RestoreObject: an archived object can be read for some days.
+"""Handles RestoreObject, which makes an archived object readable for a number of days.
 
-Here it always can, unless the operator wants it otherwise: storage classes are labels. But clients that see GLACIER ask
-for this first, and wait for x-amz-restore. Must not know: where the bytes are.
+Storage classes are only labels in Anvil, so archived objects are always readable unless the operator requires restores.
+Clients that see GLACIER still request a restore first and wait for x-amz-restore.
 """
 
 from __future__ import annotations
@@ -18,7 +18,10 @@ from s3gateway.shapes.restoring import parse_restore
 
 
 def require_restored(settings: GatewaySettings, version: ObjectVersion, of_source: str = "") -> None:
-    """Must precede reading the bytes. Raises InvalidObjectState; `of_source` is how S3 calls the source of a copy."""
+    """Raise InvalidObjectState if the version must be restored first.
+
+    Call this before reading its data. `of_source` replaces the error message for the source of a copy.
+    """
     if not settings.archives_need_restore or version.storage_class not in ARCHIVES:
         return
     if restored_at(datetime.now(UTC), version.storage_class, version.restored_until) is None:
@@ -26,12 +29,15 @@ def require_restored(settings: GatewaySettings, version: ObjectVersion, of_sourc
 
 
 def require_restored_source(settings: GatewaySettings, version: ObjectVersion) -> None:
-    """The same for the source of a copy, of which S3 speaks in other words."""
+    """Apply `require_restored` to the source of a copy, for which S3 uses a different message."""
     require_restored(settings, version, "Operation is not valid for the source object's storage class")
 
 
 async def restore_object(call: Call) -> Response:
-    """RestoreObject: 202, or 200 where it is restored already and the days are counted anew; 403 for what is online."""
+    """Restore an archived object and respond with 202.
+
+    If it is already restored, the period restarts and the status is 200. An object that is not archived gets 403.
+    """
     days = parse_restore(await call.xml_body())
     version = await call.find_object()
     if version.storage_class not in ARCHIVES:

@@ -1,7 +1,4 @@
-"""SelectObjectContent: the answer of a query over one object, as a stream of events.
-
-Must not know: SQL, formats, where the query runs.
-"""
+"""Handles SelectObjectContent, which streams the result of an SQL query over one object as events."""
 
 from __future__ import annotations
 
@@ -29,13 +26,13 @@ from s3gateway.shapes.select import parse_selection
 logger = logging.getLogger(__name__)
 
 MAX_REQUEST_BYTES: Final = 512 << 10
-"""An expression of 256 KiB with every other character escaped."""
+"""The maximum size of a request body. It allows for a 256 KiB expression plus XML escaping."""
 BEATS_BEFORE_HEAD: Final = 5
-"""Seconds in which an error can still become the status of the reply; then the client hears that there is work."""
+"""The number of one-second heartbeats for which the headers are withheld, so an error can still set the status."""
 
 
 async def select_object_content(call: Call) -> Response:
-    """SelectObjectContent: 200 with events; 400 where the expression or the beginning of the object is at fault."""
+    """Run the query and stream its events. An error in the expression or at the start of the object gets a 400."""
     queries = call.services.queries
     if queries is None:
         raise S3Error(
@@ -55,7 +52,7 @@ async def select_object_content(call: Call) -> Response:
 async def _events(
     call: Call, selection: Selection, frames: AsyncGenerator[tuple[FrameKind, bytes], None]
 ) -> AsyncGenerator[bytes, None]:
-    """What goes wrong is raised before the first event, and ends the stream as an event of its own afterwards."""
+    """Yield the encoded events. An error before the first event is raised, and a later one becomes the last event."""
     returned = beats = 0
     begun = False
     try:

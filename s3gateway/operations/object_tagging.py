@@ -1,4 +1,4 @@
-"""GetObjectTagging, PutObjectTagging, DeleteObjectTagging."""
+"""Handles GetObjectTagging, PutObjectTagging and DeleteObjectTagging."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from s3gateway.shapes.tagging import parse_tagging, tagging_document
 
 
 async def get_object_tagging(call: Call) -> Response:
-    """GetObjectTagging: the tags of the current or the named version; an empty set where it has none."""
+    """Return the tag set of the current or the named version, which may be empty."""
     named = call.version_id
     with call.refusing_markers():
         version = await call.find_object()
@@ -17,7 +17,7 @@ async def get_object_tagging(call: Call) -> Response:
 
 
 async def put_object_tagging(call: Call) -> Response:
-    """PutObjectTagging: replaces all tags."""
+    """Replace all tags of the current or the named version."""
     tags = parse_tagging(await call.xml_body())
     await call.authorization.with_tags(tags)
     with call.refusing_markers():
@@ -26,7 +26,7 @@ async def put_object_tagging(call: Call) -> Response:
 
 
 async def delete_object_tagging(call: Call) -> Response:
-    """DeleteObjectTagging: 204."""
+    """Delete all tags of the current or the named version and respond with 204."""
     with call.refusing_markers():
         version_id = await call.objects.delete_tags(call.bucket, call.key, call.version_id)
     return Response(204, version_headers(version_id))

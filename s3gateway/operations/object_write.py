@@ -1,7 +1,6 @@
-"""PutObject: the request's bytes become the current version of a key.
+"""Handles PutObject, which stores the request body as the current version of a key.
 
-Hot: a small PUT without special headers makes one attribute look-up and one engine call.
-Must not know: coding, stores, quorum.
+This is a hot path. A small PUT without special headers needs one attribute lookup and one engine call.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from s3gateway.operations.replicas import IMPORT, REPLICA, replica_of
 
 
 async def put_object(call: Call) -> Response:
-    """PutObject: 200 with ETag, checksum and version id; nothing is stored where any proof of the bytes fails."""
+    """Store an object and return its ETag, checksum and version ID. Nothing is stored if an integrity check fails."""
     headers = call.request.headers
     if EXTRACT in headers and asks_to_extract(headers) and REPLICA not in headers:
         return await extract_archive(call)

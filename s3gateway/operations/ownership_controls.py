@@ -1,7 +1,4 @@
-"""PutBucketOwnershipControls, GetBucketOwnershipControls, DeleteBucketOwnershipControls.
-
-Must not know: what follows for new objects; see `asked_acl.py`.
-"""
+"""Handles the object ownership setting of a bucket. `asked_acl.py` applies it to new objects."""
 
 from __future__ import annotations
 
@@ -15,7 +12,7 @@ from s3gateway.shapes.acl import ownership_document, parse_ownership
 
 
 async def put_bucket_ownership_controls(call: Call) -> Response:
-    """PutBucketOwnershipControls: ACLs are switched off only where the bucket's own lets in nobody else."""
+    """Set the bucket's object ownership. ACLs can be disabled only if the bucket's ACL has no other grantee."""
     ownership = parse_ownership(await call.xml_body())
     if ownership is Ownership.ENFORCED:
         acl = await bucket_acl_now(call.directory, call.bucket)
@@ -26,7 +23,7 @@ async def put_bucket_ownership_controls(call: Call) -> Response:
 
 
 async def get_bucket_ownership_controls(call: Call) -> Response:
-    """GetBucketOwnershipControls: 404 where objects are their writers' because nobody said otherwise."""
+    """Return the bucket's object ownership, or 404 if none is set, in which case writers own their objects."""
     text = await call.directory.read_document(call.bucket, DocumentKind.OWNERSHIP)
     if text is None:
         raise S3Error("OwnershipControlsNotFoundError", fields={"BucketName": call.bucket.name})
@@ -34,6 +31,6 @@ async def get_bucket_ownership_controls(call: Call) -> Response:
 
 
 async def delete_bucket_ownership_controls(call: Call) -> Response:
-    """DeleteBucketOwnershipControls: 204, also where there were none."""
+    """Delete the bucket's object ownership setting. Responds with 204 even if there was none."""
     await call.store_document(DocumentKind.OWNERSHIP, None)
     return Response(204)

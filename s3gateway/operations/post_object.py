@@ -1,6 +1,6 @@
-"""PostObject: a browser's form uploads a file. Who asks, for what key and on what terms is said in its fields.
+"""Handles PostObject, a browser upload whose form fields carry the credentials, key and policy.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/API/RESTObjectPOST.html. Must not know: how a form is parsed.
+See https://docs.aws.amazon.com/AmazonS3/latest/API/RESTObjectPOST.html.
 """
 
 from __future__ import annotations
@@ -50,12 +50,12 @@ _HEADER_FIELDS: Final = frozenset(
     )
 )
 _TRIMMED: Final = AUTHENTICATION_FIELDS | {"redirect", "success_action_redirect", "success_action_status"}
-"""Fields where blanks at the ends mean nothing; elsewhere they are part of a key or value."""
+"""The fields whose surrounding whitespace is ignored. In other fields, it is part of the key or value."""
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 
 
 async def post_object(call: Call) -> Response:
-    """PostObject: 204, or what `success_action_status` or `success_action_redirect` ask for."""
+    """Store the form's file. The status is 204 unless `success_action_status` or `success_action_redirect` is set."""
     if call.context.principal is not None or call.context.payload is not UNSIGNED:
         raise S3Error("InvalidRequest", "A form upload is signed by its fields, not by headers or query parameters.")
     form = UploadForm(call.stream, form_boundary(call.request.headers.get(b"content-type", b"")))
@@ -92,7 +92,10 @@ async def post_object(call: Call) -> Response:
 
 
 async def _require(call: Call, headers: Mapping[bytes, bytes], tags: Mapping[str, str] | None) -> None:
-    """Policies judge what the fields say. What the headers of the form say of an object is said of nothing."""
+    """Authorize the upload by its form fields.
+
+    The request's own x-amz-* headers are ignored, since they do not affect the object.
+    """
     request, operation = call.request, call.context.operation
     assert operation is not None, "it was found before its handler"
     others = {name: value for name, value in request.headers.items() if not name.startswith(b"x-amz-")}
@@ -106,7 +109,7 @@ async def _require(call: Call, headers: Mapping[bytes, bytes], tags: Mapping[str
 
 
 def _headers(fields: Mapping[str, str]) -> dict[bytes, bytes]:
-    """What the fields say of the object, as the headers of a PutObject would. Raises InvalidArgument."""
+    """Convert the form fields that describe the object to PutObject headers. Raises InvalidArgument."""
     headers = {}
     for name, value in fields.items():
         if name in AUTHENTICATION_FIELDS or not (name == "acl" or name in _HEADER_FIELDS or name.startswith("x-amz-")):
@@ -146,7 +149,7 @@ def _reply(call: Call, fields: Mapping[str, str], etag: str, headers: Headers) -
 
 
 def _redirect(url: str) -> str:
-    """Without what no header can hold. "" where it is none that a browser could follow: S3 then ignores it."""
+    """Escape a redirect URL for use in a header. Return "" for an unusable URL, which S3 ignores."""
     try:
         parts = urlsplit(url)
     except ValueError:

@@ -1,7 +1,4 @@
-"""PutPublicAccessBlock, GetPublicAccessBlock, DeletePublicAccessBlock.
-
-Must not know: what the switches do; `dataplane.access` decides.
-"""
+"""Handles PutPublicAccessBlock, GetPublicAccessBlock and DeletePublicAccessBlock."""
 
 from __future__ import annotations
 
@@ -12,18 +9,18 @@ from s3gateway.shapes.public_access import parse_public_access, public_access_do
 
 
 async def put_public_access_block(call: Call) -> Response:
-    """PutPublicAccessBlock: 200."""
+    """Replace the bucket's public access block, which `dataplane.access` enforces."""
     block = parse_public_access(await call.xml_body())
     await call.store_document(DocumentKind.PUBLIC_ACCESS_BLOCK, public_access_document(block))
     return Response(200)
 
 
 async def get_public_access_block(call: Call) -> Response:
-    """GetPublicAccessBlock: all four switches."""
+    """Return the four settings of the bucket's public access block, or 404 if it has none."""
     return await call.stored_document(DocumentKind.PUBLIC_ACCESS_BLOCK, "NoSuchPublicAccessBlockConfiguration")
 
 
 async def delete_public_access_block(call: Call) -> Response:
-    """DeletePublicAccessBlock: 204, also where there was none."""
+    """Delete the bucket's public access block. Responds with 204 even if there was none."""
     await call.store_document(DocumentKind.PUBLIC_ACCESS_BLOCK, None)
     return Response(204)

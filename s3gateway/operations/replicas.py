@@ -1,4 +1,7 @@
-"""Versions that keep their ids and age: imports, and replicas from another cluster, marked so that none goes back."""
+"""Authorizes imports and replicas from other clusters, which keep their original version IDs and dates.
+
+Replicas are marked so that they are not replicated back.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,10 @@ from s3gateway.operations.call import Call
 REPLICA: Final = REPLICA_OF.encode()
 IMPORT: Final = IMPORT_OF.encode()
 _SKEW: Final = timedelta(minutes=15)
-"""As for signatures. What is younger than all that is written here would stay the current version."""
+"""How far in the future a version's date may be, the same tolerance as for signatures.
+
+A future version would stay current despite later local writes.
+"""
 
 
 async def replica_of(call: Call, conditions: WriteConditions) -> WriteConditions:
@@ -57,7 +63,7 @@ async def _require_replicating(call: Call) -> None:
 
 
 def replica_checksum(call: Call) -> Checksum | None:
-    """Return the checksum of all bytes that the completion of a replica announces. The engine verifies it."""
+    """Return the full-object checksum declared when a replica's upload is completed. The engine verifies it."""
     value = call.request.header(REPLICA_CHECKSUM.encode())
     if value is None or REPLICA not in call.request.headers:
         return None

@@ -1,4 +1,4 @@
-"""Tags of a bucket as S3 Control has them: they are added and taken away one by one. Others are in `bucket_tagging`."""
+"""Handles the S3 Control operations that add and remove individual bucket tags. See also `bucket_tagging`."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from s3gateway.xml.writer import XmlWriter
 
 
 async def list_tags_for_resource(call: Call) -> Response:
-    """ListTagsForResource: 200, an empty list where there are none."""
+    """Return the bucket's tags, or an empty list if it has none."""
     xml = XmlWriter("ListTagsForResourceResult", NAMESPACE)
     write_tags(xml, "Tags", _read(await call.directory.read_document(call.bucket, DocumentKind.TAGGING)))
     return xml_response(xml.document())
 
 
 async def tag_resource(call: Call) -> Response:
-    """TagResource: 204. Tags with other keys stay."""
+    """Add or update tags, preserving those with other keys, and respond with 204."""
     root = await call.xml_body()
     tags = root.child("Tags")
     if root.name != "TagResourceRequest" or tags is None:
@@ -32,7 +32,7 @@ async def tag_resource(call: Call) -> Response:
 
 
 async def untag_resource(call: Call) -> Response:
-    """UntagResource: 204, also for keys that no tag has."""
+    """Remove the named tags and respond with 204. Unknown keys are ignored."""
     removed = {value for name, value in call.request.query.pairs if name == "tagKeys"}
     return await _change(call, lambda present: {key: value for key, value in present.items() if key not in removed})
 

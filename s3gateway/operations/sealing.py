@@ -1,6 +1,7 @@
-"""Server-side encryption as requests and buckets ask for it: seals made for new objects, and opened for who may read.
+"""Applies SSE-C and SSE-KMS according to a request's headers and the bucket's default encryption.
 
-Must not know: what a seal does; `dataplane.objects.sealed` does.
+A seal holds an object's encryption key, protected by a customer or tenant key. This module creates seals for new
+objects and opens them for readers. `dataplane.objects.sealed` does the cryptography.
 """
 
 from __future__ import annotations
@@ -29,11 +30,11 @@ from s3gateway.shapes.encryption import (
 )
 
 DEFAULT_KEY: Final = "aws/s3"
-"""The key of a tenant for `aws:kms` without a key id. As at AWS its first use makes it."""
+"""The tenant key used for `aws:kms` without a key ID. As on AWS, it is created on first use."""
 
 
 def asks_for_seal(headers: Mapping[bytes, bytes], bucket: BucketRecord) -> bool:
-    """Whether `sealed` has anything to do: most writes are spared the call."""
+    """Return whether the request or the bucket specifies encryption. Most writes can skip `sealed`."""
     return SSE in headers or CUSTOMER_ALGORITHM in headers or DocumentKind.ENCRYPTION in bucket.documents
 
 
@@ -44,9 +45,9 @@ def is_customers(seal: ObjectSeal | None) -> bool:
 async def sealed(
     call: Call, headers: Mapping[bytes, bytes], attributes: ObjectAttributes, *, source: ObjectVersion | None = None
 ) -> ObjectAttributes:
-    """The attributes of a new object, with the seal that its request or its bucket asks for.
+    """Return a new object's attributes with the encryption seal that the request or the bucket specifies.
 
-    Call it only if `asks_for_seal` is true. `source` is the version that the object is a copy of.
+    Call this only if `asks_for_seal` is true. `source` is the version being copied, if any.
     """
     default = await _default_of(call)
     like = None if source is None else source.seal
@@ -80,9 +81,10 @@ async def sealed(
 async def unsealed(
     call: Call, bucket: BucketRecord, version: ObjectVersion, prefix: bytes = CUSTOMER, *, reads: bool = True
 ) -> ObjectVersion:
-    """The version, ready to be read with the key that the request brings or its tenant has.
+    """Return the version, unlocked with the request's SSE-C key or the tenant's KMS key.
 
-    `prefix`: of the headers that bring it. `reads`: whether more than the version's headers is wanted.
+    `prefix` is the prefix of the SSE-C headers. If `reads` is false, only the version's headers are needed, and a KMS
+    key is not used.
     """
     customer, seal = customer_key(call.request.headers, prefix), version.seal
     if customer is not None and not is_customers(seal):
@@ -97,9 +99,9 @@ async def unsealed(
 
 
 async def resealed(call: Call, version: ObjectVersion, key: str) -> ObjectSeal | None:
-    """The seal of an object of the bucket, made for another of its keys: it does not open elsewhere.
+    """Return the version's seal, recreated for a new object name because a seal is bound to its name.
 
-    Raises what reading the object would: it takes the key that it is encrypted with.
+    This needs the object's encryption key and raises the same errors as reading the object.
     """
     seal = (await unsealed(call, call.bucket, version)).seal
     if seal is None:
@@ -110,7 +112,7 @@ async def resealed(call: Call, version: ObjectVersion, key: str) -> ObjectSeal |
 
 
 async def unsealed_upload(call: Call, upload: UploadRecord, *, needed: bool = True) -> ObjectSeal | None:
-    """The opened seal of an upload, None where it has none. `needed`: else a client's missing key is no error yet."""
+    """Return an upload's opened seal, or None if it has none. Unless `needed`, a missing SSE-C key also gives None."""
     customer, seal = customer_key(call.request.headers), upload.attributes.seal
     if seal is not None and not is_customers(seal):
         holder = await _named_key(call, call.bucket, seal.holder_key)
@@ -138,7 +140,10 @@ async def _default_of(call: Call) -> DefaultEncryption:
 
 
 async def _named_key(call: Call, bucket: BucketRecord, given: str) -> NamedKey:
-    """A key of the bucket's tenant. Raises `NamedKeyMissing`, `NamedKeyDisabled`, and refuses who does not sign."""
+    """Return a KMS key of the bucket's tenant.
+
+    Raises `NamedKeyMissing`, `NamedKeyDisabled`, or InvalidArgument for an anonymous request.
+    """
     if call.context.principal is None:
         raise invalid_argument(
             "Authorization",

@@ -1,4 +1,4 @@
-"""Access log lines for objects that a request reads or writes without naming them in its address."""
+"""Writes access log lines for objects that a request reads or writes without naming them in its URL."""
 
 from __future__ import annotations
 

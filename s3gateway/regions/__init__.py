@@ -1,1 +1,1 @@
-"""Requests for buckets of other regions."""
+"""Forwards requests for buckets in other regions."""

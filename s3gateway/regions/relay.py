@@ -1,7 +1,7 @@
-"""Requests for buckets of other regions, passed on to a node there (CROSS_REGION=proxy).
+"""Proxies requests to the region that holds their bucket (CROSS_REGION=proxy).
 
-Headers and body go as they came, so that the caller's signature holds and the other node decides. Bodies stream both
-ways. Must not know: operations, who may do what.
+Headers and body are forwarded unchanged, so that the client's signature stays valid and the remote node authorizes the
+request. Bodies are streamed in both directions.
 """
 
 from __future__ import annotations
@@ -30,14 +30,14 @@ logger = logging.getLogger(__name__)
 
 CONNECT_SECONDS: Final = 3.0
 CONNECTIONS: Final = 256
-"""Of a worker, to all other regions together; who comes later waits as long as for any other answer."""
+"""A worker's limit on connections to all other regions. Further requests wait, subject to their usual timeout."""
 PIECE_BYTES: Final = 256 << 10
 MAX_HEADERS: Final = 4096
-"""Of a reply: an object's metadata has a header for each name, and some names have one letter."""
+"""The maximum number of response headers. Each metadata entry is a header, and a name can be a single letter."""
 
 REQUEST_ID: Final = b"x-amz-request-id"
 _HOP_BY_HOP: Final = frozenset({b"connection", b"keep-alive", b"proxy-connection", b"te", b"trailer", b"upgrade"})
-"""RFC 9110, 7.6.1."""
+"""The hop-by-hop headers, which a proxy must not forward (RFC 9110, section 7.6.1)."""
 _NOT_SENT: Final = _HOP_BY_HOP | {b"expect", b"transfer-encoding", b"http2-settings", MARK}
 _NOT_ANSWERED: Final = _HOP_BY_HOP | {
     b"content-length",
@@ -47,12 +47,12 @@ _NOT_ANSWERED: Final = _HOP_BY_HOP | {
     b"x-amz-id-2",
     REQUEST_ID,
 }
-"""The reply gets its own."""
+"""The response headers that are not forwarded, because this node sets its own."""
 _OWN_HEADERS: Final = ("Accept", "Accept-Encoding", "User-Agent", "Content-Type")
 
 
 class Relay:
-    """One per worker, made within its loop. Close it after the last request."""
+    """A worker's cross-region proxy. Create it within the event loop and close it after the last request."""
 
     def __init__(self, settings: GatewaySettings, keys: RelayKeys) -> None:
         self._settings = settings
@@ -76,7 +76,7 @@ class Relay:
     async def pass_on(
         self, context: RequestContext, stream: RequestStream, where: ElsewhereError, now_seconds: float
     ) -> Response:
-        """The other node's reply, and from now on its id for the request. Raises ServiceUnavailable."""
+        """Forward the request and return the remote response, adopting its request ID. Raises ServiceUnavailable."""
         request = context.request
         if where.document is not None:
             body: AsyncGenerator[bytes, None] | bytes | None = where.document
@@ -119,7 +119,7 @@ class Relay:
         )
 
     def _best_first(self, region: str) -> list[str]:
-        """Nodes that could not be reached a moment ago come last: a host that drops packets costs seconds."""
+        """Return a region's endpoints with recently unreachable ones last, since each connect timeout costs seconds."""
         now = asyncio.get_running_loop().time()
         endpoints = self._settings.region_endpoints.get(region, ())
         return sorted(endpoints, key=lambda endpoint: self._unreached.is_cooling(endpoint, now))
@@ -145,7 +145,7 @@ def _reply(request: S3Request, answer: aiohttp.ClientResponse) -> Response:
 
 
 async def _body(answer: aiohttp.ClientResponse, *, empty: bool) -> AsyncIterator[Piece]:
-    """A connection whose reply was not read to its end is closed, not used again."""
+    """Yield the remote response body. If it is not read to the end, the connection is closed instead of reused."""
     async with answer:
         if not empty:
             async for piece in answer.content.iter_any():

@@ -1,8 +1,8 @@
-"""How a node tells another region's node that a request comes from it, and from whom: one header, proved by the
-cluster's secret. Pure.
+"""Signs and verifies the header that marks a request as forwarded by a node in another region.
 
-The receiver still verifies the caller's own signature; the mark only says which address the caller has, and that a
-signature for another region is meant. It covers what was asked, so that it is of no use for anything else.
+The header is authenticated with the cluster secret. It only conveys the client's address and that the request was
+forwarded, so the receiver still verifies the client's own signature. The header's signature covers the request, which
+prevents its reuse for another one.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ logger = logging.getLogger(__name__)
 
 MARK: Final = b"x-anvil-relayed"
 MAX_AGE_SECONDS: Final = 300
-"""Two regions' clocks may be apart, and what is older may be somebody's recording."""
+"""The maximum age of a relay header. It allows for clock skew between regions and limits replay."""
 
 _LABEL: Final = b"anvil relay between regions 1"
 
 
 @dataclass(frozen=True, slots=True)
 class RelayKeys:
-    """Of the cluster's secrets, the current one first: a mark of any of them is believed."""
+    """The keys derived from the cluster secrets. The first, current one signs, and all are accepted."""
 
     keys: tuple[bytes, ...] = field(repr=False)
 
@@ -37,12 +37,12 @@ class RelayKeys:
         return cls(tuple(hmac.digest(secret.encode(), _LABEL, hashlib.sha256) for secret in secrets))
 
     def mark(self, request: S3Request, origin: Origin, now_seconds: float) -> bytes:
-        """The header's value: time, address, whether by TLS, proof."""
+        """Return the relay header's value: timestamp, client address, TLS flag and signature."""
         claim = b"%d %s %d" % (now_seconds, (origin.address or "-").encode(), bool(origin.secure))
         return claim + b" " + _proof(self.keys[0], request, claim)
 
     def recognise(self, request: S3Request, now_seconds: float) -> Mapping[bytes, bytes]:
-        """Takes the mark off the request; where it is true, the request comes from where it says. Its headers."""
+        """Remove the relay header and return the remaining headers. If it is valid, apply its origin to the request."""
         origin = self.read(request.headers[MARK], request, now_seconds)
         taken = (MARK,) if origin is None else (MARK, *FORWARDED)
         request.headers = {name: value for name, value in request.headers.items() if name not in taken}
@@ -55,7 +55,7 @@ class RelayKeys:
         return request.headers
 
     def read(self, value: bytes, request: S3Request, now_seconds: float) -> Origin | None:
-        """Where the request comes from; None where the mark is not a node's, or not for this request, or too old."""
+        """Return the origin in a relay header, or None if the header is forged, expired or for another request."""
         claim, _, proof = value.rpartition(b" ")
         parts = claim.split(b" ")
         if len(parts) != 3 or not any(hmac.compare_digest(proof, _proof(key, request, claim)) for key in self.keys):

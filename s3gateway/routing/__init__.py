@@ -1,1 +1,1 @@
-"""Which operation a request means."""
+"""Maps requests to S3 operations."""

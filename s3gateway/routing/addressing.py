@@ -1,7 +1,6 @@
-"""Which bucket and key does a request name? Path style and virtual-host style. Pure.
+"""Extracts the bucket and key from path-style and virtual-hosted-style requests.
 
-Keys come from the raw path by percent-decoding alone: `a//b`, `a/../b` and `x/` are keys like any other.
-Must not know: operations, whether anything exists.
+The raw path is percent-decoded but not normalised, so `a//b`, `a/../b` and `x/` are ordinary keys.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ from s3gateway.routing.spec import Scope
 from s3gateway.settings import MAX_KEY_BYTES
 
 RESERVED_PREFIX = "_anvil/"
-"""Keys under it belong to the store itself, in every bucket, for every caller."""
+"""The key prefix reserved for Anvil itself. It applies to every bucket and every caller."""
 
 _BUCKET_NAME = re.compile(r"(?!.*\.\.)(?!\d+\.\d+\.\d+\.\d+\Z)[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]", re.ASCII)
 
@@ -33,9 +32,9 @@ SERVICE_ADDRESS = Address(Scope.SERVICE, "", "", False)
 
 
 def check_bucket_name(name: str) -> str:
-    """Gives `name` back. Raises InvalidBucketName for what no bucket can be called.
+    """Return `name` if it is a syntactically valid bucket name, or raise InvalidBucketName.
 
-    The finer rules (no reserved prefix ...) are for who creates one: the directory knows them.
+    The directory checks further rules, such as reserved prefixes, when a bucket is created.
     """
     if _BUCKET_NAME.fullmatch(name) is None:
         raise S3Error("InvalidBucketName", fields={"BucketName": name})
@@ -43,9 +42,9 @@ def check_bucket_name(name: str) -> str:
 
 
 def check_key(key: str) -> str:
-    """Gives `key` back. Raises KeyTooLongError, InvalidURI (NUL) or UnauthorizedReservedNamespace.
+    """Validate and return a key. Raises KeyTooLongError, InvalidURI (for NUL) or UnauthorizedReservedNamespace.
 
-    For every key that a request names: in its path, as a copy source, in a multi-delete.
+    Call this for every key in a request, whether it is in the path, a copy source or a DeleteObjects body.
     """
     if key.startswith(RESERVED_PREFIX):
         raise S3Error("UnauthorizedReservedNamespace")
@@ -59,9 +58,9 @@ def check_key(key: str) -> str:
 
 
 def parse_copy_source(value: str) -> tuple[str, str, str | None]:
-    """`[/]bucket/key[?versionId=...]`, percent-encoded, of x-amz-copy-source: (bucket, key, version id or None).
+    """Parse a percent-encoded `[/]bucket/key[?versionId=...]` into (bucket, key, version ID or None).
 
-    Raises InvalidArgument for what names no object, and what `check_bucket_name` and `check_key` raise.
+    Raises InvalidArgument if the value does not name an object, and any error from `check_bucket_name` or `check_key`.
     """
     path, question, query = value.partition("?")
     version_id: str | None = None
@@ -88,7 +87,7 @@ def _copy_source_fault(value: str) -> S3Error:
 
 
 class Addressing:
-    """Parses addresses for one set of domains. `domains`: lower-case, without ports."""
+    """Parses request addresses for a set of base domains, which must be lowercase and have no port."""
 
     def __init__(self, domains: tuple[str, ...]) -> None:
         # The longest first: `s3.example.com` before `example.com`.
@@ -98,7 +97,10 @@ class Addressing:
         self._bucket_of_segment: Memo[bytes, str] = Memo(_bucket_from_segment)
 
     def address(self, request: S3Request) -> Address:
-        """Raises InvalidURI, InvalidBucketName, KeyTooLongError, UnauthorizedReservedNamespace."""
+        """Return the bucket and key that a request names.
+
+        Raises InvalidURI, InvalidBucketName, KeyTooLongError or UnauthorizedReservedNamespace.
+        """
         path = request.raw_path
         if not path.startswith(b"/"):
             raise S3Error("InvalidURI")
@@ -119,7 +121,7 @@ class Addressing:
         return Address(Scope.OBJECT, bucket, check_key(decode(raw_key)), virtual_host)
 
     def names_bucket(self, request: S3Request) -> bool:
-        """Whether the Host header does. Raises InvalidBucketName where it names an impossible one."""
+        """Return whether the Host header names a bucket. Raises InvalidBucketName if that name is empty."""
         return bool(self._bucket_of_host[request.headers.get(b"host", b"")])
 
     def _bucket_from_host(self, raw: bytes) -> str:

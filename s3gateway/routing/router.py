@@ -1,8 +1,7 @@
-"""Which operation does a request mean? Its row is found by method, scope, subresource, required names. Pure.
+"""Selects a request's operation by its method, scope, subresource and required parameters.
 
-Being strict here protects data: `DELETE /bucket?versioning` must never be taken for DeleteBucket, so a subresource
-that S3 knows but that no row of this method takes is refused, not ignored. Names that S3 does not know are ignored.
-Must not know: handlers, authentication.
+Strict matching protects data: `DELETE /bucket?versioning` must never be treated as DeleteBucket. An S3 subresource that
+the method does not support is therefore rejected. Parameters that are unknown to S3 are ignored.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ COPY_SOURCE = b"x-amz-copy-source"
 
 
 class _Group:
-    """The rows of one method and scope: the plain one (no query), its copy twin, and the rest, most specific first."""
+    """The operations of one method and scope: the default, its copy variant, and the rest, most specific first."""
 
     __slots__ = ("bare_required", "plain", "plain_copy", "rows")
 
@@ -62,11 +61,11 @@ class Router:
         self._strict = self._subresources | {"uploadId"}
 
     def match_path(self, method: str, raw_path: bytes) -> Operation | None:
-        """The row of an exact path that is no bucket address, if there is one."""
+        """Return the operation that has this fixed path instead of a bucket address, or None."""
         return self._paths.get((method, raw_path))
 
     def match_control(self, method: str) -> Operation:
-        """The row of S3 Control. Raises MethodNotAllowed."""
+        """Return the S3 Control operation for a method. Raises MethodNotAllowed."""
         row = self._control.get(method)
         if row is None:
             allowed = ", ".join(sorted(self._control)).encode()
@@ -76,7 +75,10 @@ class Router:
         return row
 
     def match(self, request: S3Request, scope: Scope) -> Operation:
-        """Raises MethodNotAllowed and InvalidArgument (conflicting or missing parameters)."""
+        """Return the request's operation.
+
+        Raises MethodNotAllowed, or InvalidArgument for conflicting or missing parameters.
+        """
         group = self._groups.get((request.method, scope))
         if group is None:
             raise self._not_allowed(request.method, scope, scope.value)
@@ -117,7 +119,7 @@ class Router:
         return found
 
     def _refuse_leftover(self, method: str, scope: Scope, group: _Group, query: Query, used: frozenset[str]) -> None:
-        """Raises where the query names something that S3 gives a meaning and the row found does not."""
+        """Reject query parameters that select an operation in S3 but that the matched operation does not use."""
         for name in query.names:
             if name in used:
                 continue

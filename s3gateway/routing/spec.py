@@ -1,15 +1,14 @@
-"""What a row of the operation table says, and what a handler is. Pure.
+"""Defines the entries of the operation table and the contract for their handlers.
 
-A handler is a coroutine function named after the operation in snake case, in the module of its family:
+A handler is a coroutine function with the operation's name in snake case:
 
     async def put_object(call: Call) -> Response          # s3gateway/operations/object_write.py
 
-It is found by the row (`Operation.module`), so no registry is needed. Before it runs the pipeline has parsed,
-routed, authenticated, found the bucket (`needs_bucket`), checked the region and asked `dataplane.access` for the
-row's action. The handler answers with a `Response` or raises `S3Error` or any `dataplane.errors.DomainError`;
-`s3gateway.app` is the only place that sends. `Call` and `Response` are in `s3gateway/operations/call.py`.
-
-Must not know: ASGI, the engine, how authentication is done.
+It is located through `Operation.module`, so no registry is needed. Before it runs, the pipeline has parsed, routed and
+authenticated the request, looked up the bucket (`needs_bucket`), checked the region, and authorized the action with
+`dataplane.access`. The handler returns a `Response` or raises `S3Error` or any `dataplane.errors.DomainError`. Only
+`s3gateway.app` sends responses. `Call` is defined in `s3gateway/operations/call.py`, and `Response` in
+`s3gateway/http/response.py`.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from dataplane.contracts import DocumentKind
 
 
 class Scope(enum.Enum):
-    """What the address names: `/`, `/bucket` or `/bucket/key`."""
+    """The kind of resource that a URL names: `/`, `/bucket` or `/bucket/key`."""
 
     SERVICE = "service"
     BUCKET = "bucket"
@@ -30,7 +29,7 @@ class Scope(enum.Enum):
 
 
 class BodyKind(enum.Enum):
-    """What the request body is. NONE bodies are never read (bytes that come anyway are drained or cut off)."""
+    """The kind of request body that an operation takes. With NONE, any body is drained or the connection is closed."""
 
     NONE = "none"
     XML = "xml"
@@ -39,7 +38,11 @@ class BodyKind(enum.Enum):
 
 
 class Support(enum.Enum):
-    """SERVED has a handler; STORED_ONLY keeps a document it does not act on; REFUSED answers NotImplemented."""
+    """The level of support for an operation.
+
+    SERVED is implemented, STORED_ONLY stores a configuration without acting on it, and REFUSED responds with
+    NotImplemented.
+    """
 
     SERVED = "served"
     STORED_ONLY = "stored_only"
@@ -51,20 +54,23 @@ _WORD_BORDER = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])")
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """One S3 operation: how it is recognised, what right it needs, who answers it.
+    """The routing rule, required permission and handler of an S3 operation.
 
-    `subresource` must be present as a query name, as must all of `required`; `equals` are query names that must have
-    a value. With `copy_source` the header x-amz-copy-source must be present, without it that header must be absent
-    wherever a sibling row asks for it. The most specific matching row wins.
+    The query must contain `subresource` and all names in `required`, and must have the values in `equals`. An operation
+    with `copy_source` requires the x-amz-copy-source header and takes precedence over its sibling without it. The most
+    specific match wins.
     """
 
     name: str
     method: str
     scope: Scope
     action: str
-    """For `dataplane.access.decide`: asked on `*` (service), the bucket's name or `bucket/key`, as `scope` says."""
+    """The grant action that `dataplane.access.decide` checks.
+
+    Depending on `scope`, the resource is `*`, the bucket's name or `bucket/key`.
+    """
     module: str = ""
-    """Module of `s3gateway.operations` that holds the handler; empty where `support` is REFUSED."""
+    """The module in `s3gateway.operations` that holds the handler, or "" if `support` is REFUSED."""
     subresource: str = ""
     required: tuple[str, ...] = ()
     equals: tuple[tuple[str, str], ...] = ()
@@ -72,31 +78,31 @@ class Operation:
     path: bytes = b""
     """An exact raw path instead of a bucket address (WriteGetObjectResponse has one)."""
     other_actions: tuple[str, ...] = ()
-    """Any one of these rights on the same resource does as well."""
+    """Alternative grant actions, any one of which is sufficient on the same resource."""
     body: BodyKind = BodyKind.NONE
     support: Support = Support.REFUSED
     needs_bucket: bool = True
-    """Whether the pipeline looks the bucket up before the decision (ListBuckets and CreateBucket: no)."""
+    """Whether the pipeline looks up the bucket before authorization. ListBuckets and CreateBucket do not need it."""
     per_key: bool = False
-    """The handler decides on each key itself; here only callers are turned away who could not have any of them."""
+    """Whether the handler authorizes each key. The pipeline then rejects only callers that may access no key at all."""
     per_bucket: bool = False
-    """Who may not see all buckets is not turned away: the handler shows the ones that the caller may use."""
+    """Whether a caller that may not list all buckets is admitted, with the handler showing those that it may use."""
     signed_in_body: bool = False
-    """Who asks is said in the body: by its head alone nobody is turned away, and the handler decides."""
+    """Whether the credentials are in the body, so that the handler authorizes the request instead of the pipeline."""
     tags_in_body: bool = False
-    """Policies may ask for the tags in the body: then nobody is turned away by the head, and the handler decides."""
+    """Whether the body contains tags. If a policy depends on them, authorization is deferred to the handler."""
     of_control: bool = False
-    """One of S3 Control's, which name a bucket by its ARN (`s3gateway/control_address.py`)."""
+    """Whether this is an S3 Control operation, which names its bucket by ARN (`s3gateway/control_address.py`)."""
     any_region: bool = False
-    """Answered here even for a bucket that lives in another region, instead of 301."""
+    """Whether the operation is served locally, without a 301, even if the bucket is in another region."""
     document: DocumentKind | None = None
-    """The bucket's document that is put, read or deleted. All such rows share the handlers of `kept_documents`."""
+    """The kind of stored-only configuration. Operations that set it share the handlers in `kept_documents`."""
     superseded_by: str = ""
-    """Name of the operation that has the same wire form and is routed to instead (deprecated twins)."""
+    """The name of the operation that replaces this deprecated one and has the same wire format."""
 
     @property
     def function(self) -> str:
-        """The handler's name: the operation's in snake case."""
+        """The name of the handler function, which is normally the operation's name in snake case."""
         name = _WORD_BORDER.sub("_", self.name).lower()
         if self.document is None:
             return name
@@ -105,5 +111,5 @@ class Operation:
 
     @property
     def handler(self) -> str:
-        """`module:function` of the handler, or "" where there is none."""
+        """The handler's import path as `module:function`, or "" if there is no handler."""
         return f"s3gateway.operations.{self.module}:{self.function}" if self.module else ""

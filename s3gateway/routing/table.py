@@ -1,8 +1,8 @@
-"""OPERATIONS: one row for every S3 operation. The gateway's contents page.
+"""The table of all S3 operations, with their routes, permissions and handlers.
 
-Every operation of botocore's S3 model has a row (a test compares), also those that are not served: they answer
-NotImplemented by name. What a row means is in `spec.py`; docs/reference/s3-compatibility.md is generated from here.
-Must not know: handlers (they are found by name).
+A test checks that every operation in botocore's S3 model has an entry. Unsupported ones respond with a NotImplemented
+error that names them. `spec.py` documents the fields, and docs/reference/s3-compatibility.md is generated from this
+table.
 """
 
 from __future__ import annotations
@@ -436,7 +436,7 @@ _CONTROL = tuple(
 
 
 def _report_rows(singular: str, subresource: str, document: DocumentKind) -> tuple[Operation, ...]:
-    """The four twins of analytics, inventory, metrics and tiering: one document by id, or the list of all."""
+    """Return the get, put, delete and list operations for an analytics, inventory, metrics or tiering configuration."""
     by_id: dict[str, Any] = {**_kept(document), "required": ("id",)}
     return (
         _bucket(f"GetBucket{singular}Configuration", "GET", BUCKET_READ, subresource, **by_id),

@@ -1,1 +1,4 @@
-"""S3 Select: SQL over one object. The gateway's side is `queries`; everything else runs in processes of its own."""
+"""Implements S3 Select, which runs SQL over one object.
+
+The gateway uses `queries` to run each query in its own process.
+"""

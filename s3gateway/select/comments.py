@@ -1,7 +1,7 @@
-"""Blanks out the comment rows of a CSV stream. Pure.
+"""Blanks out the comment rows of a CSV stream.
 
-In S3 Select the comment character counts only at the start of a row. DuckDB's own option also cuts values at it.
-DuckDB must be told the exact size in advance, so each byte of a comment becomes a line feed, which it skips.
+S3 Select recognises the comment character only at the start of a row, whereas DuckDB's option also truncates values at
+it. DuckDB needs the exact size in advance, so each byte of a comment is replaced by a line feed, which it skips.
 """
 
 from __future__ import annotations

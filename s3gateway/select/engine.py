@@ -1,7 +1,7 @@
-"""One query, in a process of its own: parsed, translated and run by DuckDB within bounds, told row by row.
+"""Parses, translates and runs one query with DuckDB in a resource-limited process, and streams the rows.
 
-The engine can open nothing but the object: before anything of the client's is looked at, files, network and extensions
-are switched off and its settings locked. Must not know: S3's wire.
+DuckDB can open only the queried object. File access, network access and extensions are disabled, and the configuration
+is locked, before it sees any client input.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ from s3gateway.select.tables import REMOTE_FILE, CsvTable, JsonTable, ParquetTab
 ROWS_AT_ONCE: Final = 500
 MESSAGE_BYTES: Final = 128 << 10
 _BESIDE_ENGINE_BYTES: Final = 512 << 20
-"""Of address space that is written to: Python, and what has no place in the engine's own count."""
+"""The writable address space allowed beyond DuckDB's memory limit, for Python and untracked allocations."""
 
 
 class _Object(AbstractFileSystem):  # type: ignore[misc]  # fsspec has no types
-    """The file system in which there is the object and nothing else."""
+    """An fsspec file system that contains only the queried object."""
 
     protocol = "object"
     cachable = False
@@ -57,7 +57,7 @@ class _Object(AbstractFileSystem):  # type: ignore[misc]  # fsspec has no types
 
 
 def run(link: Link) -> None:
-    """Until the last row is told, or why there are none."""
+    """Receive a task, run its query, and send the rows or the error to the gateway."""
     task = link.task()
     try:
         query = Query(link, task)
@@ -72,7 +72,7 @@ def run(link: Link) -> None:
 
 
 def open_engine(feed: Feed, task: Task) -> duckdb.DuckDBPyConnection:
-    """With everything switched off that reaches out of the object."""
+    """Open a DuckDB connection that can access nothing but the object."""
     engine = duckdb.connect(":memory:", config={"threads": "1", "memory_limit": f"{task.memory_bytes >> 20}MiB"})
     engine.register_filesystem(_Object(feed))
     for setting in (
@@ -90,7 +90,7 @@ def open_engine(feed: Feed, task: Task) -> duckdb.DuckDBPyConnection:
 
 
 class Query:
-    """Raises `Refused` wherever the client's SQL or object is at fault."""
+    """A prepared S3 Select query. Errors in the client's SQL or object raise `Refused`."""
 
     def __init__(self, link: Link, task: Task) -> None:
         self._selection = task.selection
@@ -138,7 +138,7 @@ class Query:
         return ParquetTable(statement, self._engine)
 
     def _translate(self, statement: Statement) -> tuple[list[str], str]:
-        """Names of the columns, and the engine's statement."""
+        """Return the names of the result columns and the SQL for DuckDB."""
         table = self._table
         translator = Translator(table)
         columns = [
@@ -150,7 +150,7 @@ class Query:
         return [name for name, _term in columns], f"SELECT {chosen} FROM {table.source()}{where}{limit}"
 
     def _refusal(self, error: duckdb.Error) -> Refused:
-        """Whose fault it is, as far as the engine says it."""
+        """Map a DuckDB error to the closest S3 Select error."""
         if self._feed.failure is not None:
             return self._feed.failure
         lines = str(error).splitlines() or [""]
@@ -174,7 +174,7 @@ class Query:
 
 
 def _projected(translator: Translator, table: Table, node: exp.Expression, number: int) -> tuple[str, Term]:
-    """Name and value of a column of the result: unnamed ones are called by their number."""
+    """Return the name and expression of a result column. An unnamed column is named by its position, as in `_1`."""
     named = isinstance(node, exp.Alias)
     value = node.this if named else node
     term = translator.define(node.alias, value) if named else translator.term(value)

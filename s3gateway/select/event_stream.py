@@ -1,7 +1,7 @@
-"""The messages of a SelectObjectContent reply, in AWS's event stream encoding. Pure.
+"""Encodes the messages of a SelectObjectContent response in the AWS event stream format.
 
-A message is: length of all, length of headers, CRC-32 of both, headers, payload, CRC-32 of everything before. Source:
-https://docs.aws.amazon.com/AmazonS3/latest/API/RESTSelectObjectAppendix.html.
+A message consists of the total length, the length of the headers, a CRC-32 of those two, the headers, the payload, and
+a CRC-32 of all preceding bytes. See https://docs.aws.amazon.com/AmazonS3/latest/API/RESTSelectObjectAppendix.html.
 """
 
 from __future__ import annotations
@@ -51,10 +51,10 @@ def stats(scanned: int, processed: int, returned: int) -> bytes:
 
 
 def failure(code: str, message: str) -> bytes:
-    """What ends a stream that has begun and cannot be finished."""
+    """Encode the error message that ends a stream that has already started."""
     return _message({":message-type": "error", ":error-code": code, ":error-message": message[:4096]})
 
 
 CONTINUATION: Final = _event("Cont")
-"""Keeps the connection alive while there is nothing to send."""
+"""The event that keeps the connection alive while there are no records to send."""
 END: Final = _event("End")

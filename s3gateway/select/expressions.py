@@ -1,7 +1,7 @@
-"""Expressions of S3 Select -> the engine's SQL. Pure.
+"""Translates S3 Select expressions to DuckDB SQL.
 
-Only what is listed here gets through: operators, casts and functions that S3 documents, and columns that the table says
-are there. Must not know: files, formats.
+The translation uses an allowlist: the operators, casts and functions that S3 documents, and the columns that the table
+provides.
 """
 
 from __future__ import annotations
@@ -34,14 +34,14 @@ class Term:
 
 class Columns(Protocol):
     def column(self, path: tuple[PathStep, ...], *, quoted: bool) -> Term | None:
-        """What stands at a path of each record; None where the table knows that there is no such thing.
+        """Return the expression for a path within each record, or None if the path is known not to exist.
 
-        `quoted`: whether the name is to be taken letter by letter. Raises `Refused`.
+        A `quoted` name is matched case-sensitively. Raises `Refused`.
         """
         ...
 
     def absent(self, name: str, *, quoted: bool) -> Term:
-        """What a name stands for that is neither a column nor an alias. Raises `Refused` where it is a mistake."""
+        """Return the expression for a name that is neither a column nor an alias, or raise `Refused`."""
         ...
 
 
@@ -71,30 +71,30 @@ _TYPES: Final = {
     "TIMESTAMP": ("TIMESTAMP", Kind.TIME),
 }
 _CASTING_FUNCTIONS: Final = {"int": "INT", "float": "DOUBLE", "string": "TEXT", "bool": "BOOLEAN"}
-"""Ceph writes casts so too."""
+"""The function-style casts that Ceph also accepts."""
 _AGGREGATES: Final = {"avg", "count", "max", "min", "sum"}
 _DECIMAL_DIGITS: Final = 38
 MAX_COPIED_TERMS: Final = 5000
 
 
 class Translator:
-    """For one statement."""
+    """Translates the expressions of one statement."""
 
     def __init__(self, columns: Columns) -> None:
         self._columns = columns
         self._aliases: dict[str, int] = {}
-        """Names that projections have given so far, and of how many terms each is made."""
+        """The aliases defined so far, each with the number of terms in its expression."""
         self._terms = self._copied_terms = 0
 
     def define(self, alias: str, node: Node) -> Term:
-        """As `term`; what follows may say `alias` for it, as Ceph allows."""
+        """Translate an expression and let later expressions refer to it as `alias`, as Ceph allows."""
         before = self._terms
         term = self.term(node)
         self._aliases[alias.lower()] = self._terms - before
         return term
 
     def term(self, node: Node) -> Term:
-        """Raises `Refused` for whatever S3 Select does not have."""
+        """Translate an expression. Raises `Refused` for anything that S3 Select does not support."""
         self._terms += 1
         kind = type(node)
         if kind in _ARITHMETIC:
@@ -112,7 +112,7 @@ class Translator:
         return handler(self, node)
 
     def path_of(self, node: Node) -> tuple[PathStep, ...] | None:
-        """Of a reference to a column or to something in it; None for any other expression."""
+        """Return the path of a reference to a column or nested value, or None for any other expression."""
         if isinstance(node, exp.Column):
             parts = [node.args.get(name) for name in ("catalog", "db", "table", "this")]
             if any(isinstance(part, exp.Star) for part in parts):
@@ -142,7 +142,10 @@ class Translator:
         return self._columns.absent(name, quoted=quoted) if size is None else self._copy(name, size)
 
     def _copy(self, alias: str, size: int) -> Term:
-        """The engine puts in what an alias stands for: a few dozen that each name another twice would never end."""
+        """Return a reference to an alias, limiting the total expansion.
+
+        DuckDB inlines aliases, so a chain in which each uses the previous one twice grows exponentially.
+        """
         self._terms += size
         self._copied_terms += size
         if self._copied_terms > MAX_COPIED_TERMS:
@@ -158,7 +161,7 @@ class Translator:
         return f"CAST({term.sql} AS DOUBLE)" if term.kind is Kind.TEXT else term.sql
 
     def condition(self, node: Node) -> str:
-        """For WHERE."""
+        """Translate the condition of a WHERE clause."""
         return self._truth(node)
 
     def _truth(self, node: Node) -> str:
@@ -288,7 +291,7 @@ class Translator:
         return Term(f"{name}({self._text(node.this)}{more})", Kind.TEXT)
 
     def _substring(self, node: Node) -> Term:
-        """Counts from 1; what a start before that leaves out counts for the length."""
+        """Translate SUBSTRING. Positions start at 1, and positions before that still count towards the length."""
         _only(node, "this", "start", "length")
         text, start = self._text(node.this), self._number(node.args["start"])
         length = node.args.get("length")
@@ -377,7 +380,7 @@ _HANDLERS: Final[dict[type[Node], Callable[[Translator, Node], Term]]] = {
 
 
 def _only(node: Node, *names: str) -> None:
-    """Nothing that the parser has understood is passed over."""
+    """Raise `Refused` if the node has arguments other than `names`, so that no parsed syntax is silently ignored."""
     strange = {name for name, value in node.args.items() if value} - set(names)
     if strange:
         raise Refused("UnsupportedSyntax", f"Not supported: {type(node).__name__.upper()} with {sorted(strange)[0]}.")
@@ -395,7 +398,10 @@ def _index(literal: exp.Literal) -> int:
 
 
 def _comparable(left: Term, right: Term) -> tuple[str, str]:
-    """Texts of a file are compared as what they are compared with; those that are none of it equal nothing."""
+    """Cast a text operand to the type of the other operand.
+
+    Text that is not a valid number or boolean matches nothing.
+    """
     return _as(left, right.kind), _as(right, left.kind)
 
 

@@ -1,7 +1,7 @@
-"""The object as the engine reads it: a file of plain records, or one of which it reads parts.
+"""Presents the queried object to DuckDB as a sequential file of records or as a random-access file.
 
-Here compression is taken off, a scan range cut to whole records, and the header of a CSV read. Nothing is ever written
-to a disk. Must not know: SQL.
+This module decompresses the object, aligns a scan range to record boundaries, and reads the CSV header. Nothing is
+written to disk.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ from s3gateway.select.selection import CsvInput, Selection
 ASKED_BYTES: Final = 2 << 20
 PIECE_BYTES: Final = 256 << 10
 MAX_HEAD_BYTES: Final = 1 << 20
-"""The longest record, which the first one is measured by: AWS's bound."""
+"""AWS's maximum record size, which limits how much is read to find the first record."""
 
 
 class RemoteFile(io.RawIOBase):
-    """The bytes [start, stop) of the object, read as they are asked for."""
+    """A seekable file that fetches the object's bytes in [start, stop) from the gateway on demand."""
 
     def __init__(self, link: Link, start: int, stop: int) -> None:
         self._link, self._start, self._stop = link, start, stop
@@ -55,7 +55,7 @@ class RemoteFile(io.RawIOBase):
 
 
 class PieceFile(io.RawIOBase):
-    """Pieces as a file that is read once, from its beginning to its end."""
+    """A file backed by an iterator of pieces, which can be read only once and sequentially."""
 
     def __init__(self, pieces: Iterator[bytes], feed: Feed) -> None:
         self._pieces, self._feed = pieces, feed
@@ -92,28 +92,28 @@ class PieceFile(io.RawIOBase):
 
 
 class Feed:
-    """The plain bytes of a CSV or JSON, for as many readings as are wanted."""
+    """The decompressed data of a CSV or JSON object, which can be read repeatedly."""
 
     def __init__(self, link: Link, selection: Selection, size: int) -> None:
         self._link, self._selection, self._size = link, selection, size
         self.failure: Refused | None = None
-        """Why the last reading ended early."""
+        """The error that ended the last read early, if any."""
         self.file: io.RawIOBase = RemoteFile(link, 0, size)
         self.file_bytes = size
-        """What the engine's one file is."""
+        """The size of `file`, the only file that DuckDB can open."""
 
     def forget(self) -> None:
-        """What was read so far is read again, and counts only then."""
+        """Reset the byte counters before the data is read again, so that it is counted only once."""
         self._link.scanned_bytes = self._link.processed_bytes = 0
 
     @property
     def from_beginning(self) -> bool:
-        """Whether the first record is read."""
+        """Whether the scan includes the first record."""
         scan = self._selection.scan_range
         return scan is None or scan.within(self._size)[0] == 0
 
     def open(self) -> Iterator[bytes]:
-        """Pieces of whole records; from a scan range only those that begin in it."""
+        """Yield the decompressed data. With a scan range, yield only the whole records that start within it."""
         scan = self._selection.scan_range
         if scan is None:
             yield from self._plain(0, self._size)
@@ -126,7 +126,7 @@ class Feed:
         yield from self._plain(first, max(first, self._after_delimiter(stop - 1, delimiter)))
 
     def head(self) -> bytes:
-        """The beginning of the object, whatever part of it is scanned."""
+        """Return the first bytes of the decompressed object, regardless of the scan range."""
         pieces, length = [], 0
         for piece in self._plain(0, self._size, ask_bytes=PIECE_BYTES):
             pieces.append(piece)
@@ -137,10 +137,10 @@ class Feed:
         return b"".join(pieces)
 
     def into_file(self, pieces: Iterator[bytes], skipped: int) -> None:
-        """Lets the engine read `pieces` as a file, of which it forgets what it has used; a pipe's bytes it keeps.
+        """Expose `pieces` to DuckDB as a file. It frees data that it has read from a file, but not from a pipe.
 
-        It must know the size: where only the end tells it, everything is read once before. `skipped` bytes of it are
-        not among the pieces.
+        DuckDB needs the size in advance, so compressed data or a scan range is first read once to measure it. `skipped`
+        is the number of bytes that were left out of `pieces`.
         """
         self.failure = None
         size = self._size
@@ -154,7 +154,7 @@ class Feed:
         return source.record_delimiter.encode() if isinstance(source, CsvInput) else b"\n"
 
     def _after_delimiter(self, position: int, delimiter: bytes) -> int:
-        """Where the record ends that the byte at `position` belongs to."""
+        """Return the offset just after the record that contains the byte at `position`."""
         tail = b""
         while position < self._size:
             data = self._link.read(position, min(position + PIECE_BYTES, self._size))
@@ -192,7 +192,7 @@ def _decompressed(file: IO[bytes]) -> bytes:
 
 
 def first_record(head: bytes, source: CsvInput) -> tuple[list[str], int]:
-    """Its fields, and how many bytes stand before the second one. `head` has line feeds between records."""
+    """Return the fields of the first CSV record and the offset of the second. Records must end with line feeds."""
     consumed = 0
     if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         raise Refused("InvalidTextEncoding", "The object is UTF-16: save it as UTF-8.")

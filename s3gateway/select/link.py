@@ -1,9 +1,7 @@
-"""What a query and the gateway say over one socket: the query asks for bytes of the object and tells rows.
+"""The socket protocol with which a query process requests object data from the gateway and returns rows.
 
-    query -> gateway     frame: kind, length of what follows, what follows
-    gateway -> query     a pickled `Task` behind its length; then exactly the bytes that were asked for, in turn
-
-Must not know: SQL, S3's wire.
+query -> gateway     frames, each with a kind, a payload length and the payload
+gateway -> query     a length-prefixed pickled `Task`, then exactly the requested bytes, in order
 """
 
 from __future__ import annotations
@@ -21,14 +19,14 @@ from s3gateway.select.selection import Selection
 
 class FrameKind(enum.IntEnum):
     WANTED = 1
-    """Two numbers: bytes [start, stop) of the object are to be sent."""
+    """A request for the object's bytes in [start, stop). The payload holds the two offsets."""
     RECORDS = 2
     COUNTED = 3
-    """Two numbers: bytes scanned and bytes processed. Once a second, also when nothing happens."""
+    """A heartbeat with the bytes scanned and processed, sent every second even without progress."""
     DONE = 4
-    """Likewise, at the end."""
+    """The end of the query, with the same payload as COUNTED."""
     REFUSED = 5
-    """Code and message, with a NUL between."""
+    """An error. The payload holds the code and the message, separated by NUL."""
 
 
 FRAME: Final = Struct(">BI")
@@ -38,7 +36,7 @@ LENGTH: Final = Struct(">I")
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """`memory_bytes` and `cpu_seconds` bound the engine."""
+    """A query to run, with the object's size and the limits on memory and CPU time."""
 
     selection: Selection
     size: int
@@ -47,7 +45,7 @@ class Task:
 
 
 class Link:
-    """The query's end. Threads may share it."""
+    """The query process's end of the socket. It is thread-safe."""
 
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection
@@ -55,7 +53,7 @@ class Link:
         self._telling = threading.Lock()
         self._size = 0
         self.scanned_bytes = self.processed_bytes = 0
-        """What was read of the object, and what it was without its compression."""
+        """The number of bytes read from the object, before and after decompression."""
 
     def task(self) -> Task:
         (length,) = LENGTH.unpack(self._receive(LENGTH.size))
@@ -65,7 +63,7 @@ class Link:
         return task
 
     def read(self, start: int, stop: int) -> bytes:
-        """Of the object."""
+        """Fetch the object's bytes in [start, stop) from the gateway."""
         if start >= stop:
             return b""
         with self._asking:
@@ -80,7 +78,7 @@ class Link:
             self._connection.sendall(payload)
 
     def counted(self) -> bytes:
-        """For COUNTED and DONE. What was read twice counts once."""
+        """Return the payload for COUNTED and DONE. The scanned count is capped at the object's size despite rereads."""
         scanned = min(self.scanned_bytes, self._size)
         return PAIR.pack(scanned, self.processed_bytes or scanned)
 

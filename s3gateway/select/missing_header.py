@@ -1,4 +1,4 @@
-"""Says why a CSV has no column of a name: which ones it has, and the delimiter that it was saved with. Pure."""
+"""Explains a missing CSV column by listing the actual columns and suggesting the likely delimiter."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from s3gateway.select.refusals import Refused
 from s3gateway.select.selection import CsvInput
 
 _DELIMITERS: Final = {",": "a comma", ";": "a semicolon", "\t": "a tab", "|": "|"}
-"""That spreadsheets and databases put between fields."""
+"""The field delimiters that spreadsheets and databases commonly use, with their names."""
 _NAMES_SHOWN: Final = 20
 _NAME_CHARACTERS: Final = 60
 
 
 def missing_header(name: str, found: Sequence[str], record: bytes, source: CsvInput) -> Refused:
-    """`record`: the bytes that the names in `found` were read from."""
+    """Build the MissingHeaders error. `record` is the raw header from which the names in `found` were parsed."""
     shown = ", ".join(repr(_cut(each)) for each in found[:_NAMES_SHOWN]) or "none"
     more = f" and {len(found) - _NAMES_SHOWN} more" if len(found) > _NAMES_SHOWN else ""
     return Refused(

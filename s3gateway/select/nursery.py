@@ -1,6 +1,6 @@
-"""The process that queries are forked from: it has loaded the engine and the parser, and does nothing else.
+"""The fork server for queries, which preloads DuckDB and the SQL parser.
 
-So a query begins in milliseconds, has its memory and its end to itself, and can take no other request with it.
+Forking starts a query within milliseconds and isolates its memory, so that a crash cannot affect other requests.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def _serve(connection: socket.socket) -> NoReturn:
 
 
 def _watch(connection: socket.socket, link: Link) -> None:
-    """Ends the query where nobody wants it any more, and says every second that it is at work."""
+    """Send a heartbeat every second, and exit the process when the gateway closes the connection."""
     poll = select.poll()
     poll.register(connection, select.POLLRDHUP)
     with suppress(OSError):

@@ -1,7 +1,4 @@
-"""`Queries`: a worker's side of S3 Select. Starts queries in processes of their own and serves them the object's bytes.
-
-Must not know: SQL, formats, S3's wire.
-"""
+"""Starts a worker's S3 Select queries in separate processes and supplies them with object data."""
 
 from __future__ import annotations
 
@@ -19,35 +16,35 @@ from s3gateway.select.link import FRAME, LENGTH, PAIR, FrameKind, Task
 from s3gateway.select.selection import Selection
 
 Read = Callable[[int, int], AsyncGenerator[bytes | memoryview, None]]
-"""The plain bytes [start, stop) of the object."""
+"""A function that yields the object's decrypted bytes in [start, stop)."""
 
 _NEEDED: Final = ("duckdb", "sqlglot", "fsspec")
 
 
 def installed() -> bool:
-    """Whether the extra `select` is."""
+    """Return whether the packages of the `select` extra are installed."""
     return all(find_spec(name) is not None for name in _NEEDED)
 
 
 class QueryLost(Exception):
-    """The process of a query ended without a word: it broke a bound that the kernel holds, or the engine is broken."""
+    """A query process exited without a result, because it exceeded a kernel resource limit or DuckDB crashed."""
 
 
 @dataclass(frozen=True, slots=True)
 class QueryLimits:
-    """Of one worker."""
+    """The limits on one worker's queries."""
 
     parallel: int = 2
     waiting: int = 64
     wait_seconds: float = 10.0
     memory_bytes: int = 512 << 20
-    """Of each query's engine."""
+    """The DuckDB memory limit for each query."""
     cpu_seconds: int = 600
-    """Of each query."""
+    """The CPU time limit for each query."""
 
 
 class Queries:
-    """One per worker. Nothing is started before the first query."""
+    """Runs the queries of one worker. No process is started until the first query."""
 
     def __init__(self, limits: QueryLimits | None = None) -> None:
         self._limits = limits = limits or QueryLimits()
@@ -57,13 +54,13 @@ class Queries:
         self._nursery = Nursery("s3gateway.select.nursery")
 
     async def close(self) -> None:
-        """Queries under way end by themselves once their requests do."""
+        """Stop the fork server. Running queries exit when their requests end."""
         await self._nursery.close()
 
     async def run(self, selection: Selection, size: int, read: Read) -> AsyncGenerator[tuple[FrameKind, bytes], None]:
-        """What the query tells, in order: RECORDS and COUNTED, then DONE or REFUSED.
+        """Run a query and yield its frames: RECORDS and COUNTED, followed by DONE or REFUSED.
 
-        Raises `Overloaded`, `QueryLost`, and whatever `read` raises. Close it where it is not read to its end.
+        Raises `Overloaded`, `QueryLost` or any error from `read`. Close the generator if it is not consumed to the end.
         """
         taken = await self._places.take(1)
         try:

@@ -1,6 +1,6 @@
-"""Codes that only SelectObjectContent answers, with AWS's meaning of each. All are 400. Pure.
+"""The error codes specific to SelectObjectContent, with AWS's messages. All have status 400.
 
-Source: "SELECT Object Content Errors", https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html.
+See "SELECT Object Content Errors" at https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from types import MappingProxyType
 
 
 class Refused(Exception):
-    """The query cannot be answered; `code` is one of `MESSAGES`."""
+    """A query was rejected or failed. `code` is a key of `MESSAGES`."""
 
     def __init__(self, code: str, detail: str = "") -> None:
         self.code = code

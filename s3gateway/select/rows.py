@@ -1,4 +1,4 @@
-"""Rows of the engine -> the bytes of Records messages, as CSV or as one JSON object each. Pure."""
+"""Encodes result rows as CSV or JSON for Records events."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ JSON_TYPE: Final = "JSON"
 
 
 def _plain(value: Any) -> Any:
-    """As JSON has it. Timestamps are ISO 8601 in UTC."""
+    """Convert a value that JSON has no type for to a string. Timestamps use ISO 8601 in UTC."""
     if isinstance(value, datetime):
         return value.replace(tzinfo=None).isoformat() + "Z"
     if isinstance(value, date):
@@ -36,7 +36,7 @@ def _json(value: Any) -> str:
 
 
 class JsonRows:
-    """`names` and `types` are those of the columns; one called "" is the whole record."""
+    """Encodes rows as JSON objects, given the column names and types. A column named "" is the whole record."""
 
     def __init__(self, output: JsonOutput, names: Sequence[str], types: Sequence[str]) -> None:
         self._delimiter = output.record_delimiter

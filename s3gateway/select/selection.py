@@ -1,4 +1,4 @@
-"""`Selection`: what one SelectObjectContent asks for, checked. Pure."""
+"""The validated parameters of a SelectObjectContent request."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class CsvInput:
 @dataclass(frozen=True, slots=True)
 class JsonInput:
     lines: bool
-    """One value a line; otherwise any number of values, however they are laid out."""
+    """Whether there is one value per line. Otherwise the input is any number of values in any layout."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +43,7 @@ class JsonOutput:
 
 @dataclass(frozen=True, slots=True)
 class ScanRange:
-    """Records that begin in [start, stop). Without a start they are those of the last `stop` bytes."""
+    """Selects the records that start in [start, stop), or in the last `stop` bytes if `start` is None."""
 
     start: int | None
     stop: int | None

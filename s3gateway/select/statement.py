@@ -1,8 +1,7 @@
-"""S3 Select's SQL as a tree: one plain SELECT over the object, or a refusal that says why. Pure.
+"""Parses S3 Select SQL, accepting only a single plain SELECT over the object.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/s3-select-sql-reference-select.html. `FROM` takes a path
-into each record, which no SQL parser knows: its tokens are taken out before the rest is parsed.
-Must not know: what columns there are, the engine's SQL.
+`FROM` can include a path into each record, which SQL parsers do not support, so its tokens are removed before parsing.
+See https://docs.aws.amazon.com/AmazonS3/latest/userguide/s3-select-sql-reference-select.html.
 """
 
 from __future__ import annotations
@@ -19,15 +18,15 @@ from s3gateway.select.refusals import Refused
 
 MAX_EXPRESSION_BYTES: Final = 256 << 10
 OBJECT_NAMES: Final = ("s3object", "stdin")
-"""The second is Ceph's; AWS refuses it."""
+"""The table names accepted in FROM. `stdin` is a Ceph extension that AWS rejects."""
 
 EVERY: Final = None
-"""`[*]` in a path."""
+"""The path step that represents `[*]`."""
 PathStep = str | int | None
 
 
 class S3SelectDialect(Dialect):
-    """No function means anything to the parser: `expressions` knows those of S3."""
+    """A sqlglot dialect without built-in functions. The `expressions` module resolves those of S3 Select."""
 
     INDEX_OFFSET = 0
 
@@ -43,9 +42,9 @@ class S3SelectDialect(Dialect):
 @dataclass(frozen=True, slots=True)
 class Statement:
     projections: tuple[exp.Expression, ...]
-    """Empty for `*`."""
+    """The selected expressions, or an empty tuple for `*`."""
     path: tuple[PathStep, ...]
-    """What stands between the object's name and its alias: where in each document the records are."""
+    """The path after the table name in FROM, which locates the records within each document."""
     alias: str
     where: exp.Expression | None
     limit: int | None
@@ -75,7 +74,7 @@ def _first_line(error: Exception) -> str:
 
 
 def _take_path(words: list[Token]) -> tuple[list[Token], tuple[PathStep, ...]]:
-    """The words without the path that follows the object's name, and the path."""
+    """Split the FROM path from the tokens, and return the remaining tokens and the path."""
     depth = 0
     for index, token in enumerate(words):
         if token.token_type is TokenType.L_PAREN:

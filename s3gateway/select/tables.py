@@ -1,7 +1,4 @@
-"""The object as a table of the engine: what stands in FROM, and which columns there are.
-
-Must not know: SQL of clients, what becomes of the rows.
-"""
+"""Exposes CSV, JSON and Parquet objects as DuckDB tables, providing their FROM clauses and columns."""
 
 from __future__ import annotations
 
@@ -23,39 +20,42 @@ from s3gateway.select.statement import EVERY, OBJECT_NAMES, PathStep, Statement
 MAX_COLUMNS: Final = 4096
 MAX_LINE_BYTES: Final = 2 << 20
 MAX_DOCUMENT_BYTES: Final = 8 << 20
-"""The longest JSON value: it is parsed as a whole, and the engine wants up to 60 times as much memory for it."""
+"""The maximum size of a JSON document. DuckDB parses it whole and needs up to 60 times its size in memory."""
 REMOTE_FILE: Final = "object://it"
 NO_TEXT: Final = "\x1a\x1a\x1a"
-"""The engine wants some text of a CSV to be NULL. An empty field is none: it is an empty text, as at AWS."""
+"""An unlikely string used as the CSV null marker, which DuckDB requires. Empty fields stay empty strings, as on AWS."""
 
 
 class Table(Columns, Protocol):
     def source(self) -> str:
-        """For FROM; asked last, when it is known which columns are wanted."""
+        """Return the SQL for the FROM clause. Call this last, once all referenced columns are known."""
         ...
 
     def everything(self) -> list[tuple[str, Term]]:
-        """Name and value of what `*` means."""
+        """Return the names and expressions of the columns that `*` selects."""
         ...
 
     def plain(self, path: tuple[PathStep, ...]) -> Term | None:
-        """A column that is answered as it is; None where `column` is as good. A JSON value is of kind OTHER."""
+        """Return an expression that outputs a column unconverted, or None if the result of `column` is sufficient.
+
+        A JSON value has the kind OTHER.
+        """
         ...
 
     def begin(self) -> None:
-        """Called right before the engine reads."""
+        """Prepare the input immediately before DuckDB reads it."""
         ...
 
 
 def _within(path: tuple[PathStep, ...], alias: str) -> tuple[PathStep, ...]:
-    """`path` without the name of the table that it may begin with."""
+    """Return `path` without a leading table name or alias."""
     first = path[0]
     named = isinstance(first, str) and first.lower() in ((alias.lower(),) if alias else OBJECT_NAMES)
     return path[1:] if named else path
 
 
 class CsvTable:
-    """Every column is text and called by its number; a header only gives further names."""
+    """A CSV table. All columns are text and are named by position. A header row adds further names."""
 
     def __init__(self, feed: Feed, source: CsvInput, statement: Statement) -> None:
         if any(step is not EVERY for step in statement.path):
@@ -91,7 +91,10 @@ class CsvTable:
         return None
 
     def absent(self, name: str, *, quoted: bool) -> Term:
-        """Without names of their own for columns, what is quoted can only be meant as a text."""
+        """Treat an unknown quoted name as a string literal if the header is not used.
+
+        Otherwise raise MissingHeaders.
+        """
         if quoted and self._source.header != "USE":
             return Term(text_literal(name), Kind.TEXT)
         if self._source.header != "USE":
@@ -104,7 +107,7 @@ class CsvTable:
         return None
 
     def everything(self) -> list[tuple[str, Term]]:
-        """Fails at a record with more fields than the first, rather than to leave some out."""
+        """Return all columns. A record with more fields than the first fails the query instead of being truncated."""
         count = self._count
         self._count += 1
         names = self._names or [f"_{number}" for number in range(1, count + 1)]
@@ -136,7 +139,7 @@ class CsvTable:
         )
 
     def begin(self) -> None:
-        """Without the header, where the beginning is read at all."""
+        """Prepare the input, skipping the header row if the scan includes it."""
         skip = 0 if self._source.header == "NONE" or not self._feed.from_beginning else self._head_bytes
         records = self._records(skip)
         if self._source.comment:
@@ -150,7 +153,7 @@ class CsvTable:
             skip = max(0, skip - len(piece))
 
     def _swapped(self, data: bytes) -> bytes:
-        """The engine knows line feeds between records only: they and the delimiter change places, and back again."""
+        """Swap the record delimiter with line feeds, which DuckDB requires. `_text` reverses the swap in values."""
         return data if self._swap is None else data.translate(self._swap)
 
     def _text(self, number: int) -> Term:
@@ -165,7 +168,7 @@ _NUMBERS: Final = {"UBIGINT": "HUGEINT", "BIGINT": "HUGEINT", "HUGEINT": "HUGEIN
 
 
 class JsonTable:
-    """One column with a JSON value for each record. What type a path has is learned by reading all records before."""
+    """A table with one JSON value per record. The types of paths are inferred in a first pass over all records."""
 
     def __init__(self, feed: Feed, source: JsonInput, statement: Statement, engine: DuckDBPyConnection) -> None:
         self._feed, self._engine, self._alias = feed, engine, statement.alias
@@ -214,7 +217,7 @@ class JsonTable:
         self._feed.into_file(self._feed.open(), 0)
 
     def _find(self, path: tuple[PathStep, ...], *, quoted: bool) -> tuple[tuple[PathStep, ...], Any]:
-        """The path as the records have it, and the shape of what is there; None where no record has anything."""
+        """Return a path as the records spell it, and its inferred type, which is None if no record has the path."""
         path = _within(path, self._alias)
         found, shape = _look_up(self._shape_of_all(), path, quoted=quoted)
         if shape is None and path and path[0] in self._implied:
@@ -234,7 +237,7 @@ class JsonTable:
 
 
 def _merged(one: Any, other: Any) -> Any:
-    """The shape that holds for values of both. JSON: of no type that they share."""
+    """Merge two inferred JSON structures. Incompatible types become the generic type JSON."""
     if one is None or other is None:
         return other if one is None else one
     if one == other or other in ("NULL", {}):
@@ -267,12 +270,12 @@ def _look_up(shape: Any, path: tuple[PathStep, ...], *, quoted: bool) -> tuple[t
 
 
 def _pointer(path: tuple[PathStep, ...]) -> str:
-    """RFC 6901, as a literal."""
+    """Return the path as an RFC 6901 JSON Pointer in an SQL string literal."""
     return text_literal("".join("/" + str(step).replace("~", "~0").replace("/", "~1") for step in path))
 
 
 class ParquetTable:
-    """Columns have the names and types of the file; their numbers do as well."""
+    """A Parquet table. Columns have the file's names and types, and can also be referenced by position."""
 
     def __init__(self, statement: Statement, engine: DuckDBPyConnection) -> None:
         if any(step is not EVERY for step in statement.path):

@@ -1,6 +1,6 @@
-"""Timestamps of S3 Select in the engine's SQL. All are UTC. Pure.
+"""Translates the timestamp functions of S3 Select to DuckDB SQL. All timestamps are in UTC.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/s3-select-sql-reference-date.html.
+See https://docs.aws.amazon.com/AmazonS3/latest/userguide/s3-select-sql-reference-date.html.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _ZONE_PARTS: Final = ("timezone_hour", "timezone_minute")
 
 _TIMES: Final = ("%H:%M", "%H:%M:%S", "%H:%M:%S.%f", "%H:%M:%S.%n")
 _ZONES: Final = ("Z", "%z", "")
-"""A time without an offset is UTC, as what stands in files mostly is."""
+"""The accepted time zone suffixes. A time without an offset is treated as UTC, as is usual in data files."""
 _READ: Final = (
     *(f"%Y-%m-%d{between}{time}{zone}" for between in "T " for time in _TIMES for zone in _ZONES),
     *(f"%Y%m%dT%H%M%S{zone}" for zone in _ZONES),
@@ -36,11 +36,11 @@ _COMPUTED: Final = {
     "n": "extract(microsecond FROM t) % 1000000 * 1000",
     **{"S" * digits: f"left(strftime(t, '%n'), {digits})" for digits in range(1, 10)},
 }
-"""Of the time `t`, what the engine's own patterns have no letter for."""
+"""The SQL expressions, over a timestamp `t`, for format symbols that DuckDB's `strftime` lacks."""
 
 
 def parsed(text: str) -> str:
-    """The texts of ISO 8601 that S3 takes, also without separators."""
+    """Return SQL that parses the ISO 8601 formats that S3 accepts, including the one without separators."""
     return f"CAST(strptime(CAST({text} AS VARCHAR), {_READ_LIST}) AS TIMESTAMP)"
 
 
@@ -59,12 +59,15 @@ def added(part: str, count: str, time: str) -> str:
 
 
 def between(part: str, start: str, end: str) -> str:
-    """Whole units: a day has 24 hours, wherever midnight lies."""
+    """Return SQL for the number of whole units between two times. A day is 24 hours, regardless of midnight."""
     return f"date_sub('{_part(part)}', {start}, {end})"
 
 
 def formatted(time: str, pattern: str) -> str:
-    """`pattern` has runs of letters, each of which means something; what stands in quotes means itself."""
+    """Return SQL that formats a timestamp.
+
+    Each run of a letter in `pattern` is a symbol, and quoted text is literal.
+    """
     terms = [""]
     for position, piece in enumerate(pattern.split("'")):
         for letter, run in groupby(piece or "'" * (position % 2)):

@@ -1,1 +1,1 @@
-"""Request and response documents of S3, one module a family: parsing trees into values, writing values as XML. Pure."""
+"""Parses S3 request documents and serializes response documents, with one module per group of operations."""

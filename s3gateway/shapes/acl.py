@@ -1,6 +1,6 @@
-"""Access control lists on the wire: the `AccessControlPolicy` document both ways, and the headers that grant. Pure.
+"""Parses and serializes `AccessControlPolicy` documents, and parses the x-amz-grant-* headers.
 
-Who is meant by an id or an email address is not known here: what is asked for stays as it was said.
+Grantee IDs and email addresses are returned as sent, without being resolved to tenants.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ GRANT_HEADERS: Final[Mapping[bytes, Permission]] = {
 
 
 class GranteeKind(enum.Enum):
-    """The value is the key in a header."""
+    """The ways to identify a grantee. Each value is the key used in x-amz-grant-* headers."""
 
     ID = "id"
     URI = "uri"
@@ -55,7 +55,10 @@ _HEADER_GRANTEE: Final = re.compile(r'[ \t]*+([A-Za-z]++)[ \t]*+=[ \t]*+(?:"([^"
 
 
 def acl_document(owner: str, acl: Acl) -> bytes:
-    """Groups come first: clients that sort by name have been seen to trip over those without one behind the others."""
+    """Serialize an ACL.
+
+    Groups come first, because some clients that sort by name fail if unnamed grantees follow named ones.
+    """
     xml = XmlWriter("AccessControlPolicy")
     write_owner(xml, owner)
     xml.open("AccessControlList")
@@ -80,7 +83,7 @@ def _write_grant(xml: XmlWriter, grant: AclGrant) -> None:
 
 
 def parse_acl(root: Element, owner: str) -> list[AskedGrant]:
-    """Raises MalformedACLError, and AccessDenied for a document that gives the resource to another owner."""
+    """Parse an `AccessControlPolicy`. Raises MalformedACLError, or AccessDenied if it names a different owner."""
     holder, listed = root.child("Owner"), root.child("AccessControlList")
     if root.name != "AccessControlPolicy" or holder is None or listed is None:
         raise S3Error("MalformedACLError")
@@ -100,7 +103,7 @@ def _parse_grant(element: Element) -> AskedGrant:
 
 
 def parse_grant_headers(headers: Mapping[bytes, bytes]) -> list[AskedGrant]:
-    """`x-amz-grant-read: id="acme", uri="..."` and its relatives. Raises InvalidArgument, MalformedACLError."""
+    """Parse headers such as `x-amz-grant-read: id="acme", uri="..."`. Raises InvalidArgument or MalformedACLError."""
     asked: list[AskedGrant] = []
     for name, permission in GRANT_HEADERS.items():
         if name in headers:
@@ -127,7 +130,7 @@ def _bounded(asked: list[AskedGrant]) -> list[AskedGrant]:
 
 
 def parse_ownership(root: Element) -> Ownership:
-    """Of `OwnershipControls`. Raises MalformedXML."""
+    """Parse an `OwnershipControls` document. Raises MalformedXML."""
     rules = list(root.all("Rule"))
     if root.name != "OwnershipControls" or len(rules) != 1:
         raise S3Error("MalformedXML")

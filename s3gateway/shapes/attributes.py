@@ -1,4 +1,4 @@
-"""The `GetObjectAttributesResponse` document and the header that says what belongs in it. Pure."""
+"""Parses the x-amz-object-attributes header and serializes `GetObjectAttributesResponse`."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ ATTRIBUTES: Final = frozenset(("ETag", "Checksum", "ObjectParts", "StorageClass"
 
 @dataclass(frozen=True, slots=True)
 class PartWindow:
-    """Which parts to show: those numbered above `after`, at most `limit`."""
+    """A page of parts: at most `limit` parts with numbers greater than `after`."""
 
     after: int
     limit: int
 
 
 def parse_attribute_names(header: str | None) -> frozenset[str]:
-    """x-amz-object-attributes: a comma-separated list."""
+    """Parse and validate the comma-separated names in x-amz-object-attributes."""
     names = frozenset(name.strip() for name in (header or "").split(",") if name.strip())
     if not names:
         raise S3Error(
@@ -56,7 +56,7 @@ def attributes_document(version: ObjectVersion, wanted: frozenset[str], window: 
 
 
 def _write_parts(xml: XmlWriter, parts: Sequence[PartRecord], count: int, window: PartWindow) -> None:
-    """Parts are counted from 1 in the finished object, whatever numbers they were uploaded with."""
+    """Write the `ObjectParts` element. Parts are renumbered from 1, regardless of their upload part numbers."""
     shown = parts[window.after : window.after + window.limit]
     last = window.after + len(shown)
     xml.open("ObjectParts")

@@ -1,4 +1,4 @@
-"""Documents of buckets: ListBuckets, CreateBucket, location, versioning. Pure."""
+"""Parses and serializes the documents for listing and creating buckets, and for their location and versioning."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from s3gateway.xml.writer import XmlWriter, escape
 
 
 def write_owner(xml: XmlWriter, tenant_name: str, element: str = "Owner") -> None:
-    """Owners are tenants: the canonical id and the display name are the tenant's name."""
+    """Write an owner element, using the tenant's name as both the canonical ID and the display name."""
     xml.open(element)
     xml.text("ID", tenant_name)
     xml.text("DisplayName", tenant_name)
@@ -23,7 +23,7 @@ def write_owner(xml: XmlWriter, tenant_name: str, element: str = "Owner") -> Non
 def buckets_document(
     buckets: Sequence[BucketRecord], owner: str, *, regions: bool, prefix: str | None, next_token: str | None
 ) -> bytes:
-    """`ListAllMyBucketsResult`. `regions`: name each bucket's region, as S3 does when any parameter was given."""
+    """Serialize `ListAllMyBucketsResult`. `regions` adds each bucket's region, as S3 does if any parameter was sent."""
     xml = XmlWriter("ListAllMyBucketsResult")
     write_owner(xml, owner)
     xml.open("Buckets")
@@ -41,7 +41,7 @@ def buckets_document(
 
 
 def parse_new_bucket(root: Element) -> tuple[str, dict[str, str]]:
-    """The region that a `CreateBucketConfiguration` asks for, "" if none, and the bucket's tags."""
+    """Parse a `CreateBucketConfiguration` into its location constraint ("" if absent) and tags."""
     if root.name != "CreateBucketConfiguration":
         raise S3Error("MalformedXML")
     if root.child("Bucket") is not None or root.child("Location") is not None:
@@ -51,7 +51,7 @@ def parse_new_bucket(root: Element) -> tuple[str, dict[str, str]]:
 
 
 def location_document(region: str) -> bytes:
-    """`LocationConstraint`: the region as text; us-east-1 is spelled as nothing, as S3 has always done."""
+    """Serialize a `LocationConstraint`. As in S3, it is empty for us-east-1."""
     xml = XmlWriter("LocationConstraint")
     if region != "us-east-1":
         xml.raw(escape(region))

@@ -1,4 +1,4 @@
-"""The result documents of CopyObject and UploadPartCopy. Pure."""
+"""Serializes the results of CopyObject and UploadPartCopy."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from s3gateway.xml.writer import XmlWriter
 
 
 def write_checksum(xml: XmlWriter, checksum: Checksum | None) -> None:
-    """`<ChecksumCRC32>...</ChecksumCRC32>`, for the documents that name it so."""
+    """Write a checksum element such as `<ChecksumCRC32>`, unless the checksum is absent or still encrypted."""
     if checksum is not None and not checksum.sealed:
         xml.text(f"Checksum{checksum.algorithm.name}", checksum.value)
 
 
 def copy_document(root: str, etag: str, last_modified: datetime, checksum: Checksum | None, *, typed: bool) -> bytes:
-    """`CopyObjectResult` (`typed`: it names the checksum's type) or `CopyPartResult`."""
+    """Serialize a `CopyObjectResult` or `CopyPartResult`. With `typed`, include the checksum type."""
     xml = XmlWriter(root)
     xml.text("LastModified", written_date(last_modified))
     xml.text("ETag", f'"{etag}"')

@@ -1,4 +1,4 @@
-"""The `ServerSideEncryptionConfiguration` of buckets: how new objects are encrypted that do not say so. Pure."""
+"""Parses and serializes `ServerSideEncryptionConfiguration`, a bucket's default encryption for new objects."""
 
 from __future__ import annotations
 
@@ -19,19 +19,19 @@ _MAX_KEY_CHARACTERS: Final = 2048
 @dataclass(frozen=True, slots=True)
 class DefaultEncryption:
     algorithm: str = "AES256"
-    """Or `aws:kms` or `aws:kms:dsse`."""
+    """The encryption algorithm: `AES256`, `aws:kms` or `aws:kms:dsse`."""
     key: str = ""
-    """As it was given: an id, an alias or an ARN. It need not exist yet."""
+    """The KMS key as submitted: an ID, an alias or an ARN. The key need not exist yet."""
     bucket_key: bool = False
     refuses_customer_keys: bool = False
 
 
 PLAIN_DEFAULT: Final = DefaultEncryption()
-"""What is in force where nobody said anything."""
+"""The default for buckets without an encryption configuration, which is SSE-S3."""
 
 
 def parse_default_encryption(root: Element) -> DefaultEncryption:
-    """Raises MalformedXML, InvalidArgument."""
+    """Parse a `ServerSideEncryptionConfiguration`. Raises MalformedXML or InvalidArgument."""
     rules = list(root.all("Rule"))
     if root.name != _ROOT or len(rules) != 1:
         raise S3Error("MalformedXML")
@@ -74,7 +74,7 @@ def default_encryption_document(default: DefaultEncryption) -> bytes:
 
 @lru_cache(maxsize=256)
 def read_default_encryption(text: str) -> DefaultEncryption:
-    """A stored document."""
+    """Parse and cache a stored encryption configuration."""
     return parse_default_encryption(parse(text.encode()))
 
 

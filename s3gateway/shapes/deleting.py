@@ -1,4 +1,4 @@
-"""The `Delete` document of DeleteObjects and its `DeleteResult`. Pure."""
+"""Parses the `Delete` document of DeleteObjects and serializes its `DeleteResult`."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ class DeleteRequest(NamedTuple):
 
 
 def parse_delete(root: Element) -> DeleteRequest:
-    """Raises `MalformedXML` for no objects, more than 1,000, an object without key, or an unknown boolean."""
+    """Parse a `Delete` document.
+
+    Raises `MalformedXML` if it has no objects or more than 1,000, an object without a key, or an invalid boolean.
+    """
     if root.name != "Delete":
         raise S3Error("MalformedXML")
     objects = list(root.all("Object"))
@@ -52,7 +55,7 @@ def _conditions(element: Element) -> WriteConditions:
 
 
 class DeleteResultWriter:
-    """Collects outcomes in the order asked for."""
+    """Builds a `DeleteResult` from the outcomes of the deletions, in request order."""
 
     def __init__(self, *, quiet: bool) -> None:
         self._xml = XmlWriter("DeleteResult")

@@ -1,4 +1,4 @@
-"""Headers of server-side encryption: how a new object is to be encrypted, and the keys that clients bring. Pure."""
+"""Parses and validates the server-side encryption headers, including SSE-C keys."""
 
 from __future__ import annotations
 
@@ -31,9 +31,9 @@ _CUSTOMER_REQUESTS: Final = "Requests specifying Server Side Encryption with Cus
 
 
 def customer_key(headers: Mapping[bytes, bytes], prefix: bytes = CUSTOMER) -> CustomerKey | None:
-    """The key of the client, None where there is none. `prefix`: of the target's headers, or of a copy's source.
+    """Return the validated SSE-C key, or None if there is none.
 
-    No error repeats the key, whatever is wrong with it.
+    `prefix` selects the headers of the target object or of the copy source. Error messages never include the key.
     """
     algorithm, key, md5 = (headers.get(prefix + name) for name in (b"algorithm", b"key", b"key-md5"))
     if algorithm is None and key is None and md5 is None:
@@ -63,7 +63,7 @@ def customer_key(headers: Mapping[bytes, bytes], prefix: bytes = CUSTOMER) -> Cu
 
 
 def check_encryption(headers: Mapping[bytes, bytes]) -> None:
-    """Raises where headers ask for more than whoever encrypts will look at: secrecy must never be taken for granted."""
+    """Reject unknown or incomplete encryption headers, so that a request for encryption is never silently ignored."""
     for name in headers:
         if name.startswith(SSE):
             if name not in _KNOWN:
@@ -74,7 +74,7 @@ def check_encryption(headers: Mapping[bytes, bytes]) -> None:
 
 
 def server_side_algorithm(headers: Mapping[bytes, bytes]) -> str | None:
-    """`AES256`, `aws:kms` or `aws:kms:dsse`; None where the request leaves it to the bucket."""
+    """Return the requested algorithm (`AES256`, `aws:kms` or `aws:kms:dsse`), or None to use the bucket's default."""
     value = headers.get(SSE)
     if value is None:
         return None
@@ -102,7 +102,7 @@ def check_kms_headers(headers: Mapping[bytes, bytes], algorithm: str) -> None:
 
 
 def kms_context(headers: Mapping[bytes, bytes]) -> str:
-    """The encryption context in one form: what a key wraps is bound to it. "" where there is none."""
+    """Return the KMS encryption context as canonical JSON, or "" if absent. The wrapped object key is bound to it."""
     raw = headers.get(CONTEXT)
     if raw is None:
         return ""
@@ -121,7 +121,7 @@ def kms_context(headers: Mapping[bytes, bytes]) -> str:
 
 
 def bucket_key_enabled(headers: Mapping[bytes, bytes]) -> bool | None:
-    """None where the request leaves it to the bucket."""
+    """Parse the bucket-key-enabled header, or return None to use the bucket's default."""
     raw = headers.get(BUCKET_KEY)
     value = None if raw is None else header_text(raw).lower()
     if value not in (None, "true", "false"):
@@ -134,7 +134,10 @@ def key_arn(bucket: BucketRecord, key: NamedKey) -> str:
 
 
 def key_reference(given: str, bucket: BucketRecord) -> str | None:
-    """The id or the name of a key, from an ARN, `alias/NAME` or itself. None for a key of another tenant."""
+    """Extract a key's ID or name from an ARN, `alias/NAME` or a bare value.
+
+    Return None if the key belongs to another tenant or the name is too long.
+    """
     if given.startswith("arn:"):
         *_, tenant, given = given.split(":", 5)
         if tenant != bucket.tenant_name:

@@ -1,4 +1,4 @@
-"""Documents that are kept and returned but not acted upon: what each must have, and one form for all. Pure."""
+"""Validates and normalises the configuration documents that Anvil stores and returns but does not act on."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from s3gateway.xml.writer import XmlWriter
 class KeptForm:
     root: str
     required: tuple[str, ...]
-    """Elements directly below the root."""
+    """The required children of the root element."""
     choices: Mapping[str, frozenset[str]]
-    """What such elements may say."""
+    """The allowed values for children of the root element, by name."""
     absent: str = "NoSuchConfiguration"
-    """The error where there is none, or "" where a default is in force."""
+    """The error code to return if no document is stored, or "" if a default applies."""
     default: str = ""
-    """The default's content: markup."""
+    """The XML content of the default document."""
 
 
 _TRUTH: Final = frozenset(("true", "false"))
@@ -53,9 +53,10 @@ FORMS: Final[Mapping[DocumentKind, KeptForm]] = {
 
 
 def kept_document(form: KeptForm, root: Element, name: str) -> bytes:
-    """The document in one form. `name`: the id that the request names, "" where there are no ids.
+    """Validate a document and return its normalised XML.
 
-    Raises MalformedXML, and InvalidArgument for another id inside.
+    `name` is the ID in the request, or "" if this kind has no IDs. Raises MalformedXML, or InvalidArgument if the
+    document has a different ID.
     """
     present = {child.name: child.text.strip() for child in root.children}
     if (

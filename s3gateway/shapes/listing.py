@@ -1,6 +1,6 @@
-"""Documents of the object listings: V1, V2 and versions. Pure.
+"""Serializes the results of ListObjects, ListObjectsV2 and ListObjectVersions.
 
-A page may hold 1,000 rows: the rows are built as strings, each from one template.
+A page can have 1,000 entries, so each is built from a single string template.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ from s3gateway.xml.writer import XmlWriter, escape
 Encode = Callable[[str], str]
 
 _XML_TEXT = re.compile("[\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]*")
-"""What XML 1.0 can carry."""
+"""Matches text that XML 1.0 can represent."""
 
 # `sole_owner` of these documents: whose all objects are, or "" where each has an owner of its own.
 
 
 @dataclass(frozen=True, slots=True)
 class ListingRequest:
-    """What every listing of a bucket is asked with."""
+    """The parameters common to all listings of a bucket."""
 
     bucket: str
     prefix: str
@@ -34,11 +34,11 @@ class ListingRequest:
     limit: int
     url_encoded: bool
     restores_at: datetime | None = None
-    """Objects that are restored at that moment say so; None: nobody asked."""
+    """The time for which to report each object's restore status, or None if it was not requested."""
 
     @property
     def encode(self) -> Encode:
-        """Keys and prefixes as the document spells them (before XML escaping)."""
+        """The function that encodes keys and prefixes for the response, before XML escaping."""
         return encode_path if self.url_encoded else str
 
 
@@ -92,9 +92,10 @@ def _write_frame(xml: XmlWriter, request: ListingRequest, *, truncated: bool) ->
 
 
 def objects_document_v1(request: ListingRequest, page: ObjectPage, *, marker: str, sole_owner: str) -> bytes:
-    """NextMarker comes only with a delimiter: without one the last key is the marker, as S3 has it.
+    """Serialize the result of ListObjects.
 
-    Version 1 shows the prefix as it was sent even where keys are encoded (SDKs do not decode it), unless XML cannot.
+    As in S3, NextMarker is included only with a delimiter. Otherwise the last key serves as the marker. The prefix is
+    not URL-encoded even if keys are, because SDKs do not decode it, unless XML cannot represent it.
     """
     encode = request.encode
     xml = XmlWriter("ListBucketResult")
@@ -157,7 +158,7 @@ def versions_document(
     bucket_owner: str,
     sole_owner: str,
 ) -> bytes:
-    """`ListVersionsResult`: versions and delete markers in one sequence, newest first within a key."""
+    """Serialize `ListVersionsResult`, with versions and delete markers in one sequence, newest first for each key."""
     encode = request.encode
     xml = XmlWriter("ListVersionsResult")
     xml.text("Name", request.bucket)

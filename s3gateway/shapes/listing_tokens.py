@@ -1,7 +1,7 @@
-"""Continuation tokens: opaque to clients, one small versioned format for every paged listing. Pure.
+"""Encodes the opaque, versioned continuation tokens of paginated listings.
 
-A token names where the next page starts; it holds no secret and no state, survives restarts and node changes, and is
-bound to the kind of listing that made it. Whoever forges one only chooses another starting key.
+A token holds the position of the next page and the kind of listing. It has no secret or server state, so it works
+across restarts and nodes. Forging one only selects a different starting key.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from dataplane.errors import InvalidContinuationToken
 
 _VERSION: Final = b"1"
 _MAX_TOKEN_CHARACTERS: Final = 4096
-"""A 1,024-byte key makes a token of about 1,400."""
+"""The maximum length of a token. A 1,024-byte key produces about 1,400 characters."""
 
 OBJECTS: Final = b"o"
 BUCKETS: Final = b"b"
@@ -23,13 +23,13 @@ DOCUMENTS: Final = b"d"
 
 
 def encode_token(kind: bytes, after: str) -> str:
-    """`kind`: one of the above; `after`: key, name or common prefix that the next page starts behind."""
+    """Encode a token that resumes after a key, name or common prefix. `kind` is `OBJECTS`, `BUCKETS` or `DOCUMENTS`."""
     body = _VERSION + kind + after.encode()
     return base64.urlsafe_b64encode(zlib.crc32(body).to_bytes(4, "big") + body).decode().rstrip("=")
 
 
 def decode_token(kind: bytes, token: str) -> str:
-    """Raises `InvalidContinuationToken` for whatever `encode_token` did not make for this kind."""
+    """Return the position in a token. Raises `InvalidContinuationToken` if it is malformed or of another kind."""
     if not token or len(token) > _MAX_TOKEN_CHARACTERS:
         raise InvalidContinuationToken
     try:

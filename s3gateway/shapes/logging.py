@@ -1,6 +1,6 @@
-"""The `BucketLoggingStatus` document, with the elements that Ceph has added to it. Pure.
+"""Parses and serializes `BucketLoggingStatus`, including Ceph's extensions.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutBucketLogging.html and
+See https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutBucketLogging.html and
 https://docs.ceph.com/en/latest/radosgw/s3/bucketops/.
 """
 
@@ -23,7 +23,10 @@ _MAX_BATCH: Final = 1_000_000
 
 
 def parse_logging(root: Element) -> LoggingRule | None:
-    """None: logging is switched off. Raises MalformedXML, and NotImplemented for filters by regular expressions."""
+    """Parse a logging rule, or return None if the document disables logging.
+
+    Raises MalformedXML, or NotImplemented for a regular expression filter.
+    """
     enabled = root.child("LoggingEnabled")
     if root.name != "BucketLoggingStatus":
         raise S3Error("MalformedXML")
@@ -47,7 +50,7 @@ def parse_logging(root: Element) -> LoggingRule | None:
 
 
 def logging_document(rule: LoggingRule | None, roll_seconds: int) -> bytes:
-    """`roll_seconds`: what is in force where the rule does not say."""
+    """Serialize a logging rule. `roll_seconds` is the default to report if the rule sets none."""
     xml = XmlWriter("BucketLoggingStatus")
     if rule is not None:
         xml.open("LoggingEnabled")
@@ -64,7 +67,7 @@ def logging_document(rule: LoggingRule | None, roll_seconds: int) -> bytes:
 
 
 def flushed_document(root: str, key: str | None) -> bytes:
-    """Ceph's reply to who asks for the log at once."""
+    """Serialize Ceph's response to a log flush, which names the log object."""
     xml = XmlWriter(root)
     xml.optional("FlushedLoggingObject", key)
     return xml.document()

@@ -1,4 +1,4 @@
-"""Documents of multipart uploads, both ways. Pure."""
+"""Parses and serializes the documents of multipart uploads."""
 
 from __future__ import annotations
 
@@ -31,9 +31,9 @@ def upload_started_document(bucket: str, upload: UploadRecord) -> bytes:
 
 
 def parse_complete(root: Element) -> tuple[CompletedPart, ...]:
-    """The parts of a `CompleteMultipartUpload`, in the order given, which must ascend.
+    """Parse the parts of a `CompleteMultipartUpload`, which must be in ascending order.
 
-    Raises `MalformedXML`, `InvalidArgument` (number, checksum), `InvalidPartOrder`.
+    Raises `MalformedXML`, `InvalidPartOrder`, or `InvalidArgument` for an invalid part number or checksum.
     """
     if root.name != "CompleteMultipartUpload":
         raise S3Error("MalformedXML")

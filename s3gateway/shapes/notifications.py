@@ -1,6 +1,6 @@
-"""The `NotificationConfiguration` document. Pure.
+"""Parses and serializes `NotificationConfiguration`.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutBucketNotificationConfiguration.html.
+See https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutBucketNotificationConfiguration.html.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from s3gateway.xml.reader import Element
 from s3gateway.xml.writer import XmlWriter
 
 MAX_CONFIGURATIONS: Final = 100
-"""As AWS has it."""
+"""AWS's limit on the number of notification configurations per bucket."""
 _MAX_ID_CHARACTERS: Final = 255
 _MAX_FILTER_BYTES: Final = 1024
 
@@ -26,7 +26,7 @@ _FORMS: Final = {
     "QueueConfiguration": ("Queue", "sqs"),
     "CloudFunctionConfiguration": ("CloudFunction", "lambda"),
 }
-"""Elements of the document: where each names its destination, and by the ARN of which service."""
+"""Maps each configuration element to its destination element and the service expected in the ARN."""
 _FORM_OF: Final = {service: (form, element) for form, (element, service) in _FORMS.items()}
 
 _NAME: Final = r"[A-Za-z0-9._-]{1,255}"
@@ -38,7 +38,10 @@ _ARN_OF_MINIO: Final = re.compile(rf"arn:minio:sqs:{_REGION}:{_NAME}:webhook", r
 
 
 def parse_notifications(root: Element, new_id: Callable[[], str], since: datetime) -> tuple[Subscription, ...]:
-    """`since`: from when on the configuration counts. Raises MalformedXML, InvalidArgument, TooManyConfigurations."""
+    """Parse a configuration into subscriptions that take effect at `since`.
+
+    Raises MalformedXML, InvalidArgument or TooManyConfigurations.
+    """
     if root.name != "NotificationConfiguration":
         raise S3Error("MalformedXML")
     if len(root.children) > MAX_CONFIGURATIONS:

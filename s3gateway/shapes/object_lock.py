@@ -1,4 +1,4 @@
-"""Documents and headers of object lock: `Retention`, `LegalHold`, `ObjectLockConfiguration`. Pure."""
+"""Handles the Object Lock headers and the `Retention`, `LegalHold` and `ObjectLockConfiguration` documents."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ UNTIL_HEADER: Final = b"x-amz-object-lock-retain-until-date"
 HOLD_HEADER: Final = b"x-amz-object-lock-legal-hold"
 
 MAX_DEFAULT: Final = {"Days": 36_500, "Years": 100}
-"""S3's own limits."""
+"""S3's limits on the default retention period."""
 _NUMBER: Final = re.compile(r"[+-]?[0-9]{1,9}", re.ASCII)
 
 
 def parse_retention(root: Element, now: datetime) -> Retention | None:
-    """None for an empty document, which takes the retention off."""
+    """Parse a `Retention` document. Return None for an empty one, which removes the retention."""
     mode, until = root.text_of("Mode"), root.text_of("RetainUntilDate")
     if root.name != "Retention" or (mode is None) != (until is None):
         raise S3Error("MalformedXML")
@@ -47,7 +47,7 @@ def retention_document(mode: str, until: datetime) -> bytes:
 
 
 def parse_retention_headers(headers: Mapping[bytes, bytes], now: datetime | None) -> Retention | None:
-    """`now` is what the date is compared with, if anything."""
+    """Parse the retention headers, or return None if absent. If `now` is given, the date must be later."""
     mode, until = headers.get(MODE_HEADER), headers.get(UNTIL_HEADER)
     if mode is None and until is None:
         return None
@@ -91,7 +91,7 @@ def legal_hold_document(*, on: bool) -> bytes:
 
 
 def parse_lock_configuration(root: Element) -> DefaultRetention | None:
-    """The default retention; None where the document has no rule."""
+    """Parse an `ObjectLockConfiguration` and return its default retention, or None if it has no rule."""
     if root.name != "ObjectLockConfiguration" or root.text_of("ObjectLockEnabled") != "Enabled":
         raise S3Error("MalformedXML")
     rule = root.child("Rule")
@@ -138,7 +138,10 @@ def _parse_mode(value: str) -> LockMode:
 
 
 def _parse_end(value: str) -> datetime | None:
-    """Up to the next millisecond: what is read has no finer ones, and who repeats it must not shorten it."""
+    """Parse a retain-until date, rounding up to a millisecond.
+
+    Responses have millisecond precision, and resubmitting a returned date must not shorten the retention.
+    """
     moment = parse_http_date(value)
     try:
         return None if moment is None else moment + timedelta(microseconds=-moment.microsecond % 1000)
@@ -151,7 +154,7 @@ def _past(name: str, value: str) -> S3Error:
 
 
 def _period(unit: str, value: str | None) -> int:
-    """0 where it is not given."""
+    """Parse a retention period in days or years, or return 0 if it is absent."""
     if value is None:
         return 0
     if _NUMBER.fullmatch(value) is None:

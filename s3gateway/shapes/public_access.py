@@ -1,4 +1,4 @@
-"""The `PublicAccessBlockConfiguration` document. Pure."""
+"""Parses and serializes `PublicAccessBlockConfiguration`."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _SWITCHES: Final = {
 
 
 def parse_public_access(root: Element) -> PublicAccessBlock:
-    """A switch that is not named is off. Raises MalformedXML."""
+    """Parse a public access block. Omitted settings are false. Raises MalformedXML."""
     if root.name != _ROOT:
         raise S3Error("MalformedXML")
     found: dict[str, bool] = {}

@@ -1,7 +1,7 @@
-"""The `RestoreRequest` document. Pure.
+"""Parses `RestoreRequest` documents.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/API/API_RestoreObject.html. Tiers say how long to wait, and nobody
-has to: they are checked, and mean nothing.
+Retrieval tiers are validated but have no effect, because restores are immediate. See
+https://docs.aws.amazon.com/AmazonS3/latest/API/API_RestoreObject.html.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ _NUMBER: Final = re.compile(r"[+-]?[0-9]{1,10}", re.ASCII)
 _TIERS: Final = ("Standard", "Bulk", "Expedited")
 _KNOWN: Final = frozenset(("Days", "GlacierJobParameters", "Tier", "Description"))
 _OF_SELECT: Final = ("Type", "SelectParameters", "OutputLocation")
-"""What makes the request a query whose result is stored as an object."""
+"""The elements of the unsupported SELECT type of restore, which stores a query result as an object."""
 
 
 def parse_restore(root: Element) -> int:
-    """For how many days."""
+    """Parse a `RestoreRequest` and return its number of days."""
     if root.name != "RestoreRequest":
         raise S3Error("MalformedXML")
     for name in _OF_SELECT:

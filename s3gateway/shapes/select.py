@@ -1,6 +1,6 @@
-"""The `SelectObjectContentRequest` document. Pure.
+"""Parses `SelectObjectContentRequest` documents.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/API/API_SelectObjectContent.html.
+See https://docs.aws.amazon.com/AmazonS3/latest/API/API_SelectObjectContent.html.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _MAX_DELIMITER_CHARACTERS: Final = 2
 
 
 def parse_selection(root: Element) -> Selection:
-    """Raises MalformedXML and the codes of `s3gateway.select.refusals` that say which element is wrong."""
+    """Parse and validate a request. Raises MalformedXML or a more specific code from `s3gateway.select.refusals`."""
     if root.name not in ("SelectObjectContentRequest", "SelectRequest"):
         raise S3Error("MalformedXML")
     expression = root.raw_text_of("Expression")
@@ -130,7 +130,11 @@ def _invalid(name: str, value: str, wanted: str) -> S3Error:
 
 
 def _scan_range(element: Element | None) -> ScanRange | None:
-    """`End` is the last byte in which a record may begin; alone it counts from the end."""
+    """Parse a `ScanRange`.
+
+    `End` is the last offset at which a record may start. Without `Start`, it is a number of bytes at the end of the
+    object.
+    """
     if element is None:
         return None
     start, end = (_position(element, name) for name in ("Start", "End"))

@@ -1,4 +1,4 @@
-"""Tags: the `Tagging` document and the x-amz-tagging header, both ways. Pure."""
+"""Parses the x-amz-tagging header, and parses and serializes `Tagging` documents."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ MAX_VALUE_CHARACTERS: Final = 256
 MAX_BUCKET_TAGS: Final = 50
 _PUNCTUATION: Final = frozenset("_.:/=+-@")
 _MAX_HEADER_TAGS: Final = 64
-"""Pairs looked at in a header before it is called malformed; ten are allowed."""
+"""The number of pairs above which the header is reported as malformed. At most ten tags are valid."""
 
 
 def checked_tags(pairs: Iterable[tuple[str, str]], limit: int = MAX_OBJECT_TAGS) -> dict[str, str]:
-    """Raises `InvalidTag` where S3's rules for tags are broken."""
+    """Validate tags against S3's rules and return them as a dict. Raises `InvalidTag`."""
     tags: dict[str, str] = {}
     for key, value in pairs:
         if not key or len(key) > MAX_KEY_CHARACTERS or not _allowed(key) or key.lower().startswith("aws:"):
@@ -47,7 +47,7 @@ def _allowed(text: str) -> bool:
 
 
 def parse_tag_header(value: bytes) -> dict[str, str]:
-    """`a=1&b=2`, percent-encoded as a query."""
+    """Parse an x-amz-tagging header, which is encoded like a query string: `a=1&b=2`."""
     try:
         query = parse_query(value.strip(), _MAX_HEADER_TAGS)
     except S3Error:
@@ -61,7 +61,7 @@ def parse_tag_header(value: bytes) -> dict[str, str]:
 
 
 def parse_tagging(root: Element, limit: int = MAX_OBJECT_TAGS) -> dict[str, str]:
-    """A `Tagging` document. An empty one has no tags, as SDKs write it for a missing TagSet."""
+    """Parse a `Tagging` document. An empty one, which SDKs send for a missing TagSet, means no tags."""
     tag_set = root.child("TagSet")
     if root.name != "Tagging" or (tag_set is None and root.children):
         raise S3Error("MalformedXML")
@@ -69,7 +69,7 @@ def parse_tagging(root: Element, limit: int = MAX_OBJECT_TAGS) -> dict[str, str]
 
 
 def tags_of(tag_set: Element, limit: int) -> dict[str, str]:
-    """The `Tag` elements directly inside."""
+    """Parse and validate the `Tag` children of an element."""
     pairs = []
     for tag in tag_set.children:
         key, value = tag.raw_text_of("Key"), tag.raw_text_of("Value")

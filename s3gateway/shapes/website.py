@@ -1,6 +1,6 @@
-"""The `WebsiteConfiguration` document, both ways. Pure.
+"""Parses and serializes `WebsiteConfiguration`.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutBucketWebsite.html.
+See https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutBucketWebsite.html.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _HOST: Final = re.compile(r"[!-~]{1,255}")
 
 
 def parse_website(root: Element) -> Website:
-    """Raises MalformedXML, and InvalidArgument or InvalidRequest that say which element is wrong."""
+    """Parse a `WebsiteConfiguration`. Raises MalformedXML, or InvalidArgument or InvalidRequest with the reason."""
     everything, index, error = (
         root.child(name) for name in ("RedirectAllRequestsTo", "IndexDocument", "ErrorDocument")
     )
@@ -55,9 +55,9 @@ def parse_website(root: Element) -> Website:
 
 
 def check_website(site: Website) -> None:
-    """Raises InvalidArgument for what would make a key or the Location of a redirect too long or no header.
+    """Raise InvalidArgument for values that would produce an overlong key or an invalid Location header.
 
-    Not in `parse_website`, which also reads what was stored before there was this limit.
+    This is separate from `parse_website`, which must also read configurations stored before these limits existed.
     """
     targets = [rule.target for rule in site.rules] + ([] if site.everything is None else [site.everything])
     keys: dict[str, tuple[str, ...]] = {"IndexDocument": (site.index_suffix,), "ErrorDocument": (site.error_key,)}

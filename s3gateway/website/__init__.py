@@ -1,1 +1,1 @@
-"""Buckets served to browsers: index documents, error documents, redirects."""
+"""Serves buckets as static websites, with index documents, error documents and redirects."""

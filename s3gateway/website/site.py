@@ -1,6 +1,6 @@
-"""Answers a browser from a bucket that is a website: in HTML, with index documents, error documents and redirects.
+"""Handles website requests with index documents, error documents, redirects and HTML error pages.
 
-Must not know: how objects are read and who may read them; it is given that as a function.
+The caller supplies the function that authorizes and reads objects.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from s3gateway.shapes.website import parse_website
 from s3gateway.xml.reader import parse
 
 Read = Callable[[str], Awaitable[Response]]
-"""The reply to a GET or HEAD of a key. Raises S3Error."""
+"""A function that returns the response to a GET or HEAD of a key, or raises `S3Error`."""
 
 HTML: Final = (b"content-type", b"text/html; charset=utf-8")
 _REDIRECT_OF_OBJECT: Final = b"x-amz-website-redirect-location"
@@ -36,7 +36,10 @@ def read_website(text: str) -> Website:
 
 
 async def answer(site: Website, request: S3Request, key: str, read: Read) -> Response:
-    """`key`: the path without its first slash. Raises S3Error where nothing but an error page can follow."""
+    """Return the page or redirect for `key`, the path without its leading slash.
+
+    Raises `S3Error` if the read fails and no redirect or error document applies.
+    """
     host = request.header(b"host") or ""
     protocol = scheme_of_client(request)
     redirect = route(site, key, host, protocol)

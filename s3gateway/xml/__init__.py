@@ -1,1 +1,1 @@
-"""XML documents: a bounded reader into simple trees and a fast writer."""
+"""Provides a bounded XML parser that builds simple trees, and a fast XML writer."""

@@ -1,4 +1,4 @@
-"""The `<Error>` document. Pure. Always well-formed, whatever was in the request."""
+"""Serializes `<Error>` documents, which are well-formed regardless of the request's content."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ _REPLACEMENT = "\ufffd"
 
 
 def error_document(error: S3Error, resource: str, request_id: str, host_id: str, *, of_control: bool = False) -> bytes:
-    """Code, Message, the error's own fields, then Resource, RequestId and HostId. No namespace, as AWS has it.
+    """Serialize an error as Code, Message, its own fields, Resource, RequestId and HostId.
 
-    `of_control`: S3 Control's clients look for it one element deeper.
+    As on AWS, there is no namespace. With `of_control`, the error is nested in `<ErrorResponse>`, as S3 Control clients
+    expect.
     """
     xml = XmlWriter("ErrorResponse" if of_control else "Error", namespace="")
     if of_control:

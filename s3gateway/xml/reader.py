@@ -1,7 +1,7 @@
-"""Request documents: bytes -> a simple tree, within bounds. Pure.
+"""Parses XML request bodies into simple trees, with limits on their size and depth.
 
-Straight on expat: a DOCTYPE is refused where it begins, so no entity is ever declared or fetched. Namespaces are
-dropped, because clients send the S3 one, an old one or none. Must not know: what any document means.
+The parser uses expat directly and rejects a DOCTYPE as soon as it starts, so no entity is ever declared or fetched.
+Namespaces are dropped, because clients send the S3 namespace, an old one or none.
 """
 
 from __future__ import annotations
@@ -15,18 +15,21 @@ from xml.parsers import expat
 from s3gateway.http.errors import S3Error
 
 MAX_DEPTH = 16
-"""The deepest S3 document (lifecycle, replication) has seven levels."""
+"""The maximum nesting depth. The deepest S3 documents, lifecycle and replication, have seven levels."""
 MAX_ELEMENTS = 100_000
-"""10,000 parts of a CompleteMultipartUpload with five children each, and room."""
+"""The maximum number of elements. It exceeds a CompleteMultipartUpload with 10,000 parts of five children each."""
 
 
 MAX_TOKEN_BYTES = 128 * 1024
-"""A tag with all its attributes, a comment: no S3 document has a long one, and expat makes a dict of each tag."""
+"""The maximum size of a tag with its attributes, or of a comment.
+
+S3 documents have no long ones, and expat builds a dict of each tag's attributes.
+"""
 _PIECE_BYTES = 64 * 1024
 _DECLARES_UTF16: Final = re.compile(
     rb"""<\?xml[^>]{1,100}?encoding\s{0,9}=\s{0,9}["'](?:utf-?16|ucs-?2|unicode)""", re.IGNORECASE
 )
-"""In bytes that are none."""
+"""Matches a declaration of UTF-16 in a document that is not actually UTF-16."""
 
 
 SHAPE_NAMES: Final = {
@@ -35,11 +38,11 @@ SHAPE_NAMES: Final = {
     "ObjectLockLegalHold": "LegalHold",
     "ObjectLockRetention": "Retention",
 }
-"""What some releases of SDKs call a root: by the name that AWS's model has for its type. S3 takes both."""
+"""The alternative root names that some SDK releases take from the type names in AWS's model. S3 accepts both."""
 
 
 class Element:
-    """`text` is the character data directly inside, as sent; `name` and attribute names are without namespaces."""
+    """An XML element. `text` is its direct, untrimmed character data. Element and attribute names have no namespace."""
 
     __slots__ = ("attributes", "children", "name", "text")
 
@@ -50,7 +53,7 @@ class Element:
         self.children: list[Element] = []
 
     def child(self, name: str) -> Element | None:
-        """The first child called `name`."""
+        """Return the first child called `name`, or None."""
         for element in self.children:
             if element.name == name:
                 return element
@@ -60,12 +63,12 @@ class Element:
         return (element for element in self.children if element.name == name)
 
     def text_of(self, name: str, default: str | None = None) -> str | None:
-        """Text of the first child called `name`, stripped of white space around it; `default` if there is none."""
+        """Return the stripped text of the first child called `name`, or `default` if there is none."""
         element = self.child(name)
         return default if element is None else element.text.strip()
 
     def raw_text_of(self, name: str, default: str | None = None) -> str | None:
-        """As `text_of`, but as sent: keys may begin or end with white space."""
+        """Return a child's text without stripping it, since keys may start or end with whitespace."""
         element = self.child(name)
         return default if element is None else element.text
 
@@ -101,9 +104,9 @@ class _TreeBuilder:
 
 
 def encoding_of(data: bytes) -> str | None:
-    """Where the bytes show it, whatever the declaration says; None: the declaration counts, and UTF-8 without one.
+    """Detect the encoding from the leading bytes, or return None to use the declared encoding (UTF-8 by default).
 
-    Editors and .NET save a document in another encoding than the one that it declares.
+    Some editors and .NET save documents in an encoding other than the declared one.
     """
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return "UTF-16"
@@ -119,8 +122,11 @@ def _refuse(*_arguments: object) -> NoReturn:
 
 
 def parse(data: bytes, root: str = "") -> Element:
-    """The document's root. Raises MalformedXML for anything not well-formed, too deep, too many, too long a tag, with a
-    DOCTYPE or entity, or whose root is not called `root` (where given). The caller bounds the size of `data`."""
+    """Parse a document and return its root element. The caller must limit the size of `data`.
+
+    Raises MalformedXML if the document is not well-formed, exceeds the limits on depth, elements or tag size, has a
+    DOCTYPE or entity declaration, or has a root other than the given `root`.
+    """
     builder = _TreeBuilder()
     parser = expat.ParserCreate(encoding_of(data), "}")
     parser.buffer_text = True

@@ -1,12 +1,12 @@
-"""Reply documents: fast string building with escaping. Pure.
+"""Builds XML responses quickly by joining escaped strings.
 
     xml = XmlWriter("ListBucketResult")
     xml.text("Name", bucket)
     xml.open("Contents"); xml.text("Key", key); xml.close("Contents")
     return xml_response(xml.document())
 
-Characters that XML 1.0 cannot carry are written as references (`&#x1;`), as AWS does; handlers of listings offer
-`encoding-type=url` for them. Must not know: any shape.
+As on AWS, characters that XML 1.0 cannot represent are written as references (`&#x1;`). Listings offer
+`encoding-type=url` for such keys.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def escape(text: str) -> str:
 
 
 class XmlWriter:
-    """Elements in order; `document()` closes the root. The caller balances `open` and `close`."""
+    """Writes XML elements in order. The caller must balance `open` and `close`, and `document()` closes the root."""
 
     __slots__ = ("_parts", "_root")
 
@@ -40,7 +40,7 @@ class XmlWriter:
         self._parts = [head]
 
     def open(self, name: str, attributes: str = "") -> None:
-        """`attributes` is written as it is: ready-made text such as ` xsi:type="CanonicalUser"`."""
+        """Write a start tag. `attributes` is inserted verbatim, for example ` xsi:type="CanonicalUser"`."""
         self._parts.append(f"<{name}{attributes}>")
 
     def close(self, name: str) -> None:
@@ -50,7 +50,7 @@ class XmlWriter:
         self._parts.append(f"<{name}>{escape(value) if isinstance(value, str) else value}</{name}>")
 
     def optional(self, name: str, value: str | int | None) -> None:
-        """Nothing where `value` is None."""
+        """Write a text element unless `value` is None."""
         if value is not None:
             self.text(name, value)
 
@@ -58,7 +58,7 @@ class XmlWriter:
         self._parts.append(f"<{name}>true</{name}>" if value else f"<{name}>false</{name}>")
 
     def raw(self, markup: str) -> None:
-        """Ready-made, escaped markup (a hot loop builds its own)."""
+        """Append markup that is already escaped, such as that built by a hot loop."""
         self._parts.append(markup)
 
     def document(self) -> bytes:

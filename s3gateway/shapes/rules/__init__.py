@@ -1,1 +1,1 @@
-"""Documents of buckets that consist of rules: lifecycle, replication, websites, logs."""
+"""The rule-based bucket configurations: lifecycle, replication, websites and access logging."""

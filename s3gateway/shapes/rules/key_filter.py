@@ -1,4 +1,4 @@
-"""`Filter/S3Key`: prefix and suffix of keys, as the documents of notifications and of access logs have them. Pure."""
+"""Serializes the `Filter/S3Key` element that notification and logging configurations share."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from s3gateway.xml.writer import XmlWriter
 
 
 def write_key_filter(xml: XmlWriter, *, prefix: str | None, suffix: str | None) -> None:
-    """None is left out, and the element with it where both are."""
+    """Write a key filter with the given prefix and suffix, or nothing if both are None."""
     given = [(name, value) for name, value in (("prefix", prefix), ("suffix", suffix)) if value is not None]
     if not given:
         return

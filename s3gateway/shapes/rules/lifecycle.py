@@ -1,6 +1,6 @@
-"""The `LifecycleConfiguration` document: XML -> rules, checked as S3 does. Pure.
+"""Parses `LifecycleConfiguration` into rules, with the same validation as S3.
 
-What is not known here is refused: a rule that is accepted is carried out. Must not know: what rules do.
+Unknown elements are rejected, so that every accepted rule is also applied.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ _TARGETS: Final = {
     **dict.fromkeys(("STANDARD_IA", "ONEZONE_IA"), 30),
     **dict.fromkeys(("INTELLIGENT_TIERING", "GLACIER_IR", "GLACIER", "DEEP_ARCHIVE"), 0),
 }
-"""Where a rule may move objects, after how many days at least."""
+"""The storage classes to which a rule may transition objects, each with its minimum age in days."""
 _PREDICATES: Final = ("Prefix", "ObjectSizeGreaterThan", "ObjectSizeLessThan")
 
 
 def parse_lifecycle(root: Element, transition_minimum: str | None, new_id: Callable[[], str]) -> Configuration:
-    """`new_id` names a rule that came without an ID."""
+    """Parse and validate a `LifecycleConfiguration`. `new_id` generates IDs for rules that have none."""
     minimum = transition_minimum or TRANSITION_MINIMUMS[0]
     if minimum not in TRANSITION_MINIMUMS:
         raise S3Error("InvalidRequest", f"Invalid TransitionDefaultMinimumObjectSize found: {minimum}")
@@ -98,7 +98,7 @@ def _malformed(element: Element, problem: str) -> S3Error:
 
 
 def fields_of(element: Element, known: Collection[str], *, repeated: Collection[str] = ()) -> dict[str, Element]:
-    """The children by name. Raises MalformedXML for one that is not known, or comes twice and must not."""
+    """Return an element's children by name. Raises MalformedXML for unknown children or disallowed duplicates."""
     fields: dict[str, Element] = {}
     for child in element.children:
         if child.name not in known:
@@ -113,8 +113,10 @@ def fields_of(element: Element, known: Collection[str], *, repeated: Collection[
 
 
 def parse_filter(element: Element) -> Filter:
-    """S3 wants several predicates inside an And. Ceph takes them beside each other and beside an And, too: all of them
-    must hold then, what else could it mean."""
+    """Parse a rule's filter, all of whose predicates must match.
+
+    S3 requires multiple predicates to be inside `And`. Like Ceph, Anvil also accepts them without it or next to it.
+    """
     fields = fields_of(element, ("And", "Tag", *_PREDICATES))
     joined = fields.pop("And", None)
     tags = list(element.all("Tag"))
@@ -247,7 +249,7 @@ def _transition(element: Element, old_form: bool) -> Transition:
 
 
 def _check_order(rule: Rule) -> None:
-    """An object is moved before it expires, and both by days or both by dates."""
+    """Check that transitions come before expiration, and that both use days or both use dates."""
     expiration, past = rule.expiration, rule.noncurrent_expiration
     for moved in rule.transitions:
         if expiration is None or expiration.expired_marker is not None:

@@ -1,4 +1,4 @@
-"""Lifecycle rules -> the `LifecycleConfiguration` document, its elements in the order in which S3 writes them. Pure."""
+"""Serializes lifecycle rules as a `LifecycleConfiguration`, with the elements in the same order as S3."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""Where requests to a bucket are logged to: the rule, its stored form, and the keys of the log objects. Pure.
+"""Defines a bucket's access logging rule, its stored form, and the keys of its log objects.
 
-Beyond S3's own: the elements that Ceph has added (`journal`, `roll_seconds`, `batch_size`, `filters`).
-Must not know: XML, what is logged.
+The fields `journal`, `roll_seconds`, `batch_size` and `key_filter` are Ceph extensions.
 """
 
 from __future__ import annotations
@@ -19,14 +18,14 @@ from s3gateway.routing.addressing import RESERVED_PREFIX
 from s3gateway.settings import MAX_KEY_BYTES
 
 DELIVERY_DAY: Final = "*"
-"""As the day of a destination: the one on which it is delivered. "" is for keys without folders of days."""
+"""The value of a destination's `day` that means the day of delivery. "" means that keys have no date folders."""
 UNIQUE_CHARACTERS: Final = 16
-"""At the end of each key."""
+"""The length of the unique suffix of a log object's key."""
 _SOME_MOMENT: Final = datetime(2000, 1, 1, tzinfo=UTC)
 
 
 class KeyFormat(enum.StrEnum):
-    """The values are stored."""
+    """The key formats of log objects. The values are persisted."""
 
     SIMPLE = "simple"
     DELIVERY_TIME = "delivery-time"
@@ -35,7 +34,7 @@ class KeyFormat(enum.StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class KeyFilter:
-    """Of objects whose changes are logged. What is None matches all."""
+    """Selects the keys whose changes are logged. A field that is None matches all keys."""
 
     prefix: str | None = None
     suffix: str | None = None
@@ -53,17 +52,17 @@ class LoggingRule:
     prefix: str
     key_format: KeyFormat = KeyFormat.SIMPLE
     journal: bool = False
-    """Only changes of objects, shorter lines, and each is safe before its request is answered."""
+    """Whether to log only object changes, in a shorter format, and persist each before its response is sent."""
     roll_seconds: int | None = None
-    """How long lines wait for others, at the least; None: as long as the node's option says."""
+    """The minimum time for which lines accumulate before delivery, or None to use the node's setting."""
     batch_size: int = 0
-    """Kept and returned only: lines are always written in batches of a fraction of a second."""
+    """Ceph's RecordsBatchSize, which is only stored and returned. Lines are always written in sub-second batches."""
     key_filter: KeyFilter = NO_FILTER
     extended: bool = False
-    """Whether the bucket's owner used any of Ceph's elements, and expects to read them again."""
+    """Whether the configuration used any Ceph extension, in which case responses include the extensions."""
 
     def destination(self, source: BucketRecord, moment: datetime) -> Destination:
-        """Of a request to `source` at `moment` (UTC)."""
+        """Return the log destination for a request to `source` at `moment` (UTC)."""
         if self.key_format is KeyFormat.SIMPLE:
             return Destination(self.target_bucket, self.prefix, "", "")
         folders = f"{source.tenant_name}/{source.region}/{source.name}/"
@@ -72,7 +71,10 @@ class LoggingRule:
 
 
 def object_key(destination: Destination, moment: datetime, unique: str) -> str:
-    """`prefix[owner/region/bucket/YYYY/MM/DD/]YYYY-MM-DD-hh-mm-ss-unique`; by event time the hour is 00-00-00."""
+    """Return a log object's key, `prefix[owner/region/bucket/YYYY/MM/DD/]YYYY-MM-DD-hh-mm-ss-unique`.
+
+    When partitioning by event time, the time of day is 00-00-00.
+    """
     if destination.day in ("", DELIVERY_DAY):
         day, clock = f"{moment:%Y-%m-%d}", f"{moment:%H-%M-%S}"
     else:
@@ -82,7 +84,7 @@ def object_key(destination: Destination, moment: datetime, unique: str) -> str:
 
 
 def allows_keys(destination: Destination) -> bool:
-    """Whether log objects get keys that somebody can read and delete: neither too long nor reserved."""
+    """Return whether the log keys are neither too long nor reserved, so that clients can read and delete the logs."""
     longest = object_key(destination, _SOME_MOMENT, "0" * UNIQUE_CHARACTERS)
     return len(longest.encode()) <= MAX_KEY_BYTES and not longest.startswith(RESERVED_PREFIX)
 
@@ -93,7 +95,7 @@ def write_rule(rule: LoggingRule) -> str:
 
 @lru_cache(maxsize=256)
 def read_rule(text: str) -> LoggingRule:
-    """Raises ValueError or TypeError for what a newer version wrote."""
+    """Parse a stored rule. Raises `ValueError` or `TypeError` if it uses features of a newer version."""
     raw = json.loads(text)
     key_filter = KeyFilter(**raw.pop("key_filter"))
     return LoggingRule(key_format=KeyFormat(raw.pop("key_format")), key_filter=key_filter, **raw)

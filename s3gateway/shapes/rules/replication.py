@@ -1,6 +1,7 @@
-"""The `ReplicationConfiguration` document: XML -> rules, checked as S3 does. Pure.
+"""Parses `ReplicationConfiguration` into rules, with the same validation as S3.
 
-What would not be carried out is refused, but for what changes nothing here (`Role`, `Metrics`, `ReplicationTime`).
+Unsupported features are rejected, except for elements that make no difference in Anvil (`Role`, `Metrics` and
+`ReplicationTime`).
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ _ARN: Final = re.compile(r"arn:aws:s3:::(?P<bucket>[^/]+)")
 _REMOTE_ARN: Final = re.compile(
     r"arn:[a-z-]+:replication:[a-z0-9-]*:(?P<remote>[A-Za-z0-9][A-Za-z0-9._-]*):(?P<bucket>[A-Za-z0-9._-]+)"
 )
-"""As MinIO writes them."""
+"""Matches the ARN of a remote destination in MinIO's format."""
 _FIELDS: Final = (
     "ID", "Priority", "Prefix", "Filter", "Status", "SourceSelectionCriteria", "ExistingObjectReplication",
     "Destination", "DeleteMarkerReplication",
@@ -38,7 +39,7 @@ _MOST_PRIORITY: Final = 2**31 - 1
 
 
 def parse_replication(root: Element, since: datetime, new_id: Callable[[], str]) -> Replication:
-    """`since`: from when on versions are copied. `new_id` names a rule that came without an ID."""
+    """Parse rules that replicate versions from `since` onwards. `new_id` generates IDs for rules that have none."""
     document = kept_document(_FORM, root, "")
     rules = tuple(_rule(element, since, new_id) for element in root.all("Rule"))
     if len(rules) > MAX_RULES or len({rule.id for rule in rules}) < len(rules):
@@ -129,7 +130,7 @@ def _priority(fields: dict[str, Element]) -> int:
 
 
 def _place(destination: dict[str, Element]) -> tuple[str, str]:
-    """The remote, "" for this region, and the bucket there."""
+    """Return the destination's remote name ("" for this region) and bucket."""
     arn = destination["Bucket"].text.strip() if "Bucket" in destination else ""
     found = _ARN.fullmatch(arn) or _REMOTE_ARN.fullmatch(arn)
     if found is None:

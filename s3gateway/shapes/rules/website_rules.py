@@ -1,7 +1,6 @@
-"""What a bucket's website configuration says of a path: which key, or where else to. Pure.
+"""Applies a bucket's website configuration to a path, producing a key or a redirect.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/how-to-page-redirect.html.
-Must not know: XML, HTTP headers.
+See https://docs.aws.amazon.com/AmazonS3/latest/userguide/how-to-page-redirect.html.
 """
 
 from __future__ import annotations
@@ -11,21 +10,21 @@ from dataclasses import dataclass
 from urllib.parse import quote
 
 _PLAIN = "/~!*'()"
-"""Of a key, what stands in a URL as it is."""
+"""The punctuation in a key that is not percent-encoded in a redirect URL."""
 _URL_SYNTAX = _PLAIN + "#?&=%+,;:@$"
-"""A rule's replacement text is part of a URL: it may add a query or a fragment, and may already be encoded."""
+"""The characters preserved in a rule's replacement, which may add a query or fragment and may already be encoded."""
 _STRAY_PERCENT = re.compile(r"%(?![0-9A-Fa-f]{2})")
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Where a redirect leads; None: as in the request."""
+    """The target of a redirect. A field that is None keeps the request's value."""
 
     host: str | None = None
     protocol: str | None = None
     key: str | None = None
     key_prefix: str | None = None
-    """Replaces the prefix that the rule asked for."""
+    """The replacement for the prefix that the rule matched."""
     status: int = 301
 
 
@@ -41,11 +40,11 @@ class Website:
     index_suffix: str = ""
     error_key: str = ""
     everything: Target | None = None
-    """Where all requests are sent to; nothing else is said then."""
+    """The target of RedirectAllRequestsTo, which excludes all other settings."""
     rules: tuple[RoutingRule, ...] = ()
 
     def index_key(self, key: str) -> str:
-        """The key behind a path that ends in a slash, or else the path's own."""
+        """Return the index document's key for the root or a path that ends with a slash, otherwise `key` itself."""
         return key + self.index_suffix if not key or key.endswith("/") else key
 
 
@@ -56,7 +55,10 @@ class Redirect:
 
 
 def route(site: Website, key: str, host: str, protocol: str, error_status: int | None = None) -> Redirect | None:
-    """Before an object is read, and again with the status of what went wrong with it; the first rule that fits."""
+    """Return the redirect of the first matching rule, or None.
+
+    Call this before reading the object, and again with `error_status` if the read fails.
+    """
     if site.everything is not None:
         return _redirect(site.everything, quote(key, safe=_PLAIN), host, protocol)
     for rule in site.rules:
@@ -66,7 +68,7 @@ def route(site: Website, key: str, host: str, protocol: str, error_status: int |
 
 
 def to_folder(key: str) -> Redirect:
-    """For a path without its last slash: relative links of the index document would lead astray."""
+    """Return a redirect that adds a trailing slash, so that relative links in the index document resolve correctly."""
     return Redirect(302, f"/{quote(key, safe=_PLAIN)}/")
 
 
