@@ -1,1 +1,1 @@
-"""Leases: responsibilities held for a time, never assigned. Knows no table and no kind of work."""
+"""Leases, which give a process a responsibility for a limited time, independent of the kind of work."""

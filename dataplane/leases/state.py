@@ -1,8 +1,8 @@
-"""What a holder may believe of its lease. Pure: the holder's monotonic clock is handed in.
+"""Tracks the validity of a lease from its holder's side, using the holder's monotonic clock.
 
-The row decides, by the database's clock; this is the holder's cautious side of it. The holder counts the
-lease from before it asked, and stops a margin before the end, so that no drift and no delay makes it act
-after another could have taken over. Tokens only grow; every write under a lease carries its token.
+The database row and the database's clock are authoritative. The holder counts the lease from before it sent the request
+and stops a margin before expiry, so that clock drift or delay cannot make it act after another process could have taken
+over. Fencing tokens only increase, and every write under a lease carries its token.
 """
 
 from __future__ import annotations
@@ -10,22 +10,22 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 RENEW_SHARE = 1 / 3
-"""Of the lease after which it is renewed: two more tries fit before it is over."""
+"""The fraction of the TTL after which a lease is renewed. Two more attempts fit in before it expires."""
 
 MARGIN_SHARE = 0.1
-"""Of the lease before its end at which the holder stops."""
+"""The fraction of the TTL by which the holder stops work before the lease expires."""
 
 
 @dataclass(frozen=True, slots=True)
 class HeldLease:
-    """A lease as its holder knows it."""
+    """The holder's local view of a lease."""
 
     name: str
     holder: str
     token: int
     ttl_seconds: float
     asked_at: float
-    """Monotonic seconds of the holder, taken before the database was asked."""
+    """The holder's monotonic time in seconds, read before the request was sent to the database."""
 
     @property
     def renew_at(self) -> float:
@@ -33,14 +33,14 @@ class HeldLease:
 
     @property
     def stop_at(self) -> float:
-        """From here on nothing may be done under this lease."""
+        """The monotonic time from which no more work may be done under this lease."""
         return self.asked_at + self.ttl_seconds * (1 - MARGIN_SHARE)
 
     def usable(self, now: float) -> bool:
         return now < self.stop_at
 
     def renewed(self, asked_at: float) -> HeldLease:
-        """The lease after a renewal that was asked for at `asked_at` and granted."""
+        """Return the lease after a successful renewal that was requested at `asked_at`."""
         if asked_at < self.asked_at:
             raise ValueError(f"the lease {self.name!r} cannot be renewed before it was taken")
         return replace(self, asked_at=asked_at)
