@@ -1,1 +1,1 @@
-"""Lifecycle rules of buckets: what they mean, and the form in which they are stored."""
+"""The evaluation and storage format of bucket lifecycle and replication rules."""

@@ -1,6 +1,6 @@
-"""Lifecycle rules as text, for the store of bucket documents, and back. Pure.
+"""Converts lifecycle rules to and from the JSON that is stored as a bucket document.
 
-Only what was checked is ever written. Must not know: XML, where the text lies.
+Only validated rules are written.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from dataplane.lifecycle.rules import Configuration, Expiration, Filter, Noncurr
 
 
 class UnreadableRulesError(Exception):
-    """A newer version of this program wrote them."""
+    """The stored rules cannot be parsed, because a newer release wrote them."""
 
 
 def write_configuration(configuration: Configuration) -> str:
@@ -24,7 +24,7 @@ def write_configuration(configuration: Configuration) -> str:
 
 
 def _set(value: Any) -> Any:
-    """Without what has no value."""
+    """Return `value` with all dictionary entries that are None removed, recursively."""
     if isinstance(value, dict):
         return {name: _set(each) for name, each in value.items() if each is not None}
     return [_set(each) for each in value] if isinstance(value, list | tuple) else value
@@ -33,7 +33,10 @@ def _set(value: Any) -> Any:
 # As many buckets as a worker serves at a time; a thousand rules take a megabyte.
 @lru_cache(maxsize=64)
 def read_configuration(text: str) -> Configuration:
-    """Raises UnreadableRulesError: half of what rules say must never be carried out."""
+    """Parse stored lifecycle rules.
+
+    Raises `UnreadableRulesError` if any part is not understood, because rules must never be applied partially.
+    """
     try:
         raw = json.loads(text)
         return Configuration(tuple(_rule(**rule) for rule in raw.pop("rules")), **raw)

@@ -1,6 +1,6 @@
-"""What is recorded about the replicas of one version, and which updates a replica at a remote needs.
+"""Records the state of a version's replicas and computes the updates that a remote replica needs.
 
-The state is the JSON column `object_version.replication_state`. This module is pure.
+The state is stored in the JSON column `object_version.replication_state`.
 """
 
 from __future__ import annotations
@@ -17,11 +17,14 @@ from dataplane.contracts import LockMode, ObjectVersion, Retention
 
 FORMAT: Final = 1
 _PRECISION: Final = timedelta(seconds=1)
-"""Stores round the date of a retention in different ways."""
+"""The tolerance for comparing retention dates, which different stores round differently."""
 
 
 class Attribute(enum.StrEnum):
-    """What can change after a version was written, in the order in which replicas are updated. Values are stored."""
+    """A version attribute that can change after the version was written.
+
+    Replicas are updated in the order of the members. The values are stored in the database.
+    """
 
     LEGAL_HOLD = "legal_hold"
     RETENTION = "retention"
@@ -45,9 +48,9 @@ class Replica:
     """The replica of a version at one destination."""
 
     version_ids: tuple[str, ...] = ()
-    """Its version ids at a remote. It has more than one if it was sent again to restore the order of versions."""
+    """The replica's version ids at a remote. There are several if it was sent again to restore the version order."""
     sent: Attributes | None = None
-    """The attributes that it was last given. None means that they are not known."""
+    """The attributes that were last sent to the replica, or None if they are unknown."""
     unsettled: frozenset[Attribute] = frozenset()
     """The attributes whose update was begun and not confirmed."""
     overtaken: bool = False
@@ -62,11 +65,11 @@ class Replica:
 @dataclass(frozen=True, slots=True)
 class ReplicaState:
     replicas: Mapping[str, Replica] = field(default_factory=dict)
-    """By `ReplicationRule.destination`."""
+    """The replicas, keyed by `ReplicationRule.destination`."""
     untracked: bool = False
     """Whether an older release copied the version without recording where to."""
     verify: bool = False
-    """Whether each destination has to be asked if it still has the replica."""
+    """Whether each destination must be checked to confirm that it still has the replica."""
     undeleted: bool = False
     """Whether the version became current because a delete marker was removed."""
     failure: str = ""

@@ -1,6 +1,6 @@
 """The replication rules of a bucket, which select versions and destinations, and their stored form.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/replication-add-config.html. This module is pure.
+Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/replication-add-config.html
 """
 
 from __future__ import annotations
@@ -16,13 +16,16 @@ from dataplane.contracts import BucketRecord
 from dataplane.lifecycle.rules import Filter
 
 REPLICA_OF: Final = "x-anvil-replica-of"
-"""The header by which a cluster tells another one the id of the version that it replicates."""
+"""The header in which a cluster sends the id of the version that it replicates to another cluster."""
 IMPORT_OF: Final = "x-anvil-import-of"
-"""The same for what is moved here for good: it is replicated like what is written here."""
+"""The header with the original version id of an imported object. Imports are replicated like local writes."""
 REPLICA_CHECKSUM: Final = "x-anvil-replica-checksum"
-"""`ALGORITHM:VALUE` of a whole replica in parts, for a checksum that cannot be derived from the parts' checksums."""
+"""The header with `ALGORITHM:VALUE` of a multipart replica whose checksum cannot be derived from its parts."""
 FORMAT: Final = 2
-"""Format 2 added the mandate and the destination ids. They are top-level fields, which older nodes ignore."""
+"""The version of the stored format.
+
+Format 2 added the mandate and the destination ids as top-level fields, which older nodes ignore.
+"""
 _EVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _ADDED: Final = ("remote", "existing")
 """Fields of a rule that older nodes reject. They are written only if they are set."""
@@ -36,7 +39,7 @@ class ReplicationRule:
     bucket: str
     """The name of the destination bucket."""
     since: datetime
-    """Versions that were written earlier are not copied, unless `existing` is set."""
+    """The time at which the rule took effect. Earlier versions are not copied unless `existing` is set."""
     priority: int = 0
     markers: bool = False
     """Whether delete markers are copied too."""
@@ -74,7 +77,7 @@ class Replication:
     document: str
     """The XML document that the client sent, normalized."""
     mandate: Mapping[str, Any] | None = None
-    """Who put the rules, as `dataplane.access.mandates` stores it. Format 1 has none."""
+    """The principal that put the rules, in the format of `dataplane.access.mandates`. Format 1 has none."""
 
     @property
     def since(self) -> datetime:
@@ -139,7 +142,7 @@ def write_replication(replication: Replication) -> str:
 
 @lru_cache(maxsize=64)
 def read_replication(text: str) -> Replication | None:
-    """Return None for the XML that version 0.1.0 stored without checking or applying it."""
+    """Parse stored replication rules. Return None for the XML that version 0.1.0 stored but never applied."""
     if text.startswith("<"):
         return None
     raw = json.loads(text)

@@ -1,7 +1,6 @@
-"""What lifecycle rules mean: for which version something is due, and since when. Pure.
+"""Evaluates lifecycle rules to determine which action is due for a version, and when.
 
-The reading is AWS's. Where its documentation leaves a choice, the one is taken that keeps data longer.
-Must not know: XML, where rules are stored, how anything is deleted.
+The semantics follow AWS. If its documentation is ambiguous, the interpretation that retains data longer is used.
 """
 
 from __future__ import annotations
@@ -18,12 +17,12 @@ DAY_SECONDS = 86400.0
 NEVER = datetime.max.replace(tzinfo=UTC)
 
 TRANSITION_BYTES = 128 * 1024
-"""Smaller objects stay where they are, unless the rule's own filter speaks of sizes."""
+"""The minimum object size for a transition, unless the rule's filter has its own size condition."""
 
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """All that is set must hold; nothing set is every object."""
+    """The conditions that select objects for a rule. All must match, and an empty filter matches every object."""
 
     prefix: str | None = None
     tags: tuple[tuple[str, str], ...] = ()
@@ -45,32 +44,38 @@ class Filter:
 
 @dataclass(frozen=True, slots=True)
 class Expiration:
-    """Exactly one of them is set."""
+    """The expiration action for current versions. Exactly one field is set."""
 
     days: int | None = None
-    """After the version was made."""
+    """The number of days after the version was created."""
     date: datetime | None = None
     expired_marker: bool | None = None
-    """Whether delete markers go that hide nothing any more; the other two take those along once they are old enough."""
+    """Whether to remove delete markers that no longer hide any version.
+
+    `days` and `date` also remove such markers once they are old enough.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class NoncurrentExpiration:
     days: int
-    """After the next newer version was made."""
+    """The number of days after the next newer version was created."""
     newer_versions: int = 0
-    """So many past versions of a key stay whatever their age: the newest."""
+    """The number of newest noncurrent versions of a key that are retained regardless of age."""
 
 
 @dataclass(frozen=True, slots=True)
 class Transition:
-    """To another storage class: of a current version by `days` or `date`, of a past one by `days` since it is past."""
+    """An action that moves a version to another storage class.
+
+    Current versions use `days` or `date`. Noncurrent versions use `days`, counted from when they became noncurrent.
+    """
 
     storage_class: str
     days: int | None = None
     date: datetime | None = None
     newer_versions: int = 0
-    """As with `NoncurrentExpiration`."""
+    """The number of newest noncurrent versions of a key that are exempt from the transition."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +84,7 @@ class Rule:
     enabled: bool
     filter: Filter
     old_form: bool = False
-    """The prefix stood in the rule itself, not in a Filter: so it is given back."""
+    """Whether the prefix was given directly in the rule, without a Filter. It is returned in the same form."""
     expiration: Expiration | None = None
     noncurrent_expiration: NoncurrentExpiration | None = None
     abort_upload_days: int | None = None
@@ -91,7 +96,7 @@ class Rule:
 class Configuration:
     rules: tuple[Rule, ...]
     transition_minimum: str = "all_storage_classes_128K"
-    """What x-amz-transition-default-minimum-object-size said."""
+    """The value of the x-amz-transition-default-minimum-object-size header."""
 
     @property
     def archives_small_objects(self) -> bool:
@@ -100,12 +105,12 @@ class Configuration:
 
 @dataclass(frozen=True, slots=True)
 class Calendar:
-    """How long a day is. Only a real one ends at midnight."""
+    """Computes due dates with a configurable day length. Only real 24-hour days are rounded up to midnight."""
 
     day_seconds: float = DAY_SECONDS
 
     def after(self, moment: datetime, days: int) -> datetime:
-        """So many days after `moment`, and from there the next midnight UTC."""
+        """Return the time `days` days after `moment`, rounded up to the next midnight UTC for real days."""
         try:
             end = moment.astimezone(UTC) + timedelta(seconds=days * self.day_seconds)
             if self.day_seconds != DAY_SECONDS:
@@ -120,7 +125,7 @@ REAL_DAYS = Calendar()
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """A version as rules see it. A delete marker has no size and no tags."""
+    """The properties of a version that lifecycle rules examine. A delete marker has no size and no tags."""
 
     key: str
     size: int
@@ -128,22 +133,22 @@ class Subject:
     tags: Mapping[str, str] = field(default_factory=dict)
     delete_marker: bool = False
     alone: bool = False
-    """Its key has no other version."""
+    """Whether this is the only version of its key."""
     noncurrent_since: datetime | None = None
-    """When the next newer version was made; None for the current version."""
+    """The creation time of the next newer version, or None for the current version."""
     newer_noncurrent: int = 0
-    """How many past versions with data are newer."""
+    """The number of newer noncurrent versions, excluding delete markers."""
 
 
 class Due(enum.Enum):
     EXPIRE = "expire"
-    """The object, as a delete does it that names no version: with versioning it is hidden by a marker."""
+    """Delete the object as a request without a version id would. A versioned bucket gets a delete marker."""
     REMOVE = "remove"
-    """This version, for good."""
+    """Delete this version permanently."""
 
 
 def due(rules: Iterable[Rule], subject: Subject, now: datetime, calendar: Calendar = REAL_DAYS) -> Due | None:
-    """What the rules want done to a version at this moment."""
+    """Return the kind of deletion that the rules require for a version at `now`, or None."""
     if not any(_wants(rule, subject, now, calendar) for rule in rules):
         return None
     return Due.REMOVE if subject.noncurrent_since is not None or subject.delete_marker else Due.EXPIRE
@@ -169,7 +174,7 @@ def _wants(rule: Rule, subject: Subject, now: datetime, calendar: Calendar) -> b
 
 
 def _expiry(rule: Rule, created: datetime, calendar: Calendar) -> datetime | None:
-    """When a current version goes that the rule's filter matches."""
+    """Return the time at which a current version that matches the rule expires, or None."""
     return None if rule.expiration is None else _moment(rule.expiration, created, calendar)
 
 
@@ -185,7 +190,7 @@ def storage_class_due(
     *,
     archives_small_objects: bool = False,
 ) -> str | None:
-    """The coldest storage class that a version is to have by now; None where no rule says any."""
+    """Return the coldest storage class to which a transition of the version is due, or None."""
     past = subject.noncurrent_since is not None
     due_classes = [
         transition.storage_class
@@ -204,14 +209,14 @@ def storage_class_due(
 
 
 def is_colder(storage_class: str, present: str) -> bool:
-    """Rules never move an object back."""
+    """Return whether `storage_class` is colder than `present`. Rules never move an object to a warmer class."""
     return present in STORAGE_CLASSES and STORAGE_CLASSES.index(storage_class) > STORAGE_CLASSES.index(present)
 
 
 def expiry(
     rules: Iterable[Rule], key: str, size: int, tags: Mapping[str, str], created: datetime
 ) -> tuple[datetime, str] | None:
-    """When an object expires, in real days, and by which rule: the one that comes first, then the one listed first."""
+    """Return an object's earliest expiry time, using real days, and the rule's id. On a tie, the first rule wins."""
     return _first(
         (_expiry(rule, created, REAL_DAYS), rule.id)
         for rule in rules
@@ -222,7 +227,7 @@ def expiry(
 def upload_expiry(
     rules: Iterable[Rule], key: str, begun: datetime, calendar: Calendar = REAL_DAYS
 ) -> tuple[datetime, str] | None:
-    """When a multipart upload in progress is to be aborted, and by which rule."""
+    """Return the time at which an incomplete multipart upload is aborted and the rule's id, or None."""
     return _first(
         (calendar.after(begun, rule.abort_upload_days), rule.id)
         for rule in rules
@@ -236,7 +241,7 @@ def _first(said: Iterable[tuple[datetime | None, str]]) -> tuple[datetime, str] 
 
 
 def prefixes_of_versions(rules: Iterable[Rule]) -> tuple[str, ...]:
-    """Below which prefixes a version can be due."""
+    """Return the disjoint key prefixes under which the rules can expire or transition a version."""
     return _apart(
         [
             _prefix(rule)
@@ -256,7 +261,7 @@ def _prefix(rule: Rule) -> str:
 
 
 def _apart(prefixes: Sequence[str]) -> tuple[str, ...]:
-    """In order, without those that lie below another one: no key is below two of them."""
+    """Sort the prefixes and drop those that another one covers, so that no key matches two of them."""
     apart: list[str] = []
     for prefix in sorted(prefixes):
         if not apart or not prefix.startswith(apart[-1]):
