@@ -1,1 +1,1 @@
-"""The regional schema and the SQL of the hot path. Must not know S3, HTTP or processes."""
+"""The schema of the regional database and the SQL of the request path."""

@@ -15,7 +15,7 @@ ALIAS = "regional"
 
 @register(Tags.database)
 def check_server(app_configs: Any, databases: Sequence[str] | None = None, **kwargs: Any) -> list[CheckMessage]:
-    """The server is new enough and its text is UTF-8: keys are any Unicode, in byte order."""
+    """Check that PostgreSQL is recent enough and uses UTF-8, since keys are arbitrary Unicode in byte order."""
     if ALIAS not in (databases or ()) or connections[ALIAS].vendor != "postgresql":
         return []
     with connections[ALIAS].cursor() as cursor:

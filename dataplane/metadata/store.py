@@ -1,9 +1,9 @@
-"""The regional metadata as the engine sees it: one object a process, over one pool of connections.
+"""The engine's interface to the regional database, with one instance and one connection pool per process.
 
-Here a call is sent its way, hot batch or transaction of its own; the SQL lives in the modules named after the subjects.
+Each call is routed either to a batch or to its own transaction. The SQL is in the module for each subject.
 
-After `put`, `complete_upload`, `put_part` or `delete` a `MetadataUnavailable` (or a cancellation) does not say that
-nothing was stored: the commit may have happened. Every other error does.
+If `put`, `complete_upload`, `put_part` or `delete` is cancelled or fails with `MetadataUnavailable`, the commit may
+still have happened. Any other error means that nothing was stored.
 """
 
 from __future__ import annotations
@@ -71,21 +71,25 @@ from dataplane.ports import Portion
 Result = TypeVar("Result")
 
 LOOKUPS_OF_A_MOVING_KEY = 5
-"""How often a multipart version is looked up again because it was replaced while its parts were read."""
+"""The maximum number of lookups of a multipart version that keeps being replaced while its parts are read."""
 
 VERSIONED_BUCKETS = 4096
-"""Buckets remembered to have versioning; a forgotten one costs one statement in vain."""
+"""The size of the cache of buckets known to be versioned. A miss costs one wasted statement."""
 
 OWN_TRANSACTIONS_SHARE = 2
-"""Of the pool's connections, one in so many at most serves transactions of single keys: batches must not starve."""
+"""The divisor of the pool size that limits single-key transactions, so that they cannot starve batches."""
 
 OWN_TRANSACTIONS_WAITING = 2048
 DELETES_AT_ONCE = 256
-"""Items of one request that are under way together."""
+"""The maximum number of items of one delete request that are processed concurrently."""
 
 
 class MetadataStore:
-    """`pool_size` connections a process, and as many to the `replica`. `prepare` as `MetadataPool` has it."""
+    """Reads and writes the metadata of objects, multipart uploads and buckets.
+
+    It uses up to `pool_size` connections to the primary, and as many to `replica`. `prepare` is passed to
+    `MetadataPool`.
+    """
 
     def __init__(
         self,
@@ -108,7 +112,7 @@ class MetadataStore:
         )
         self._replica = ReplicaReads(self._pool, replica, size=pool_size, prepare=prepare) if replica else None
         self.reads: Reads = self._replica or self._pool
-        """For listings and searches."""
+        """The source for listings and searches, which uses the replica if one is configured."""
         self._puts: Batcher[NewVersion, Committed | Refusal] = Batcher(
             "puts",
             lambda batch: put_batch.put_batch(self._pool, batch),
@@ -137,13 +141,13 @@ class MetadataStore:
         self._versioned_buckets: OrderedDict[int, None] = OrderedDict()
 
     async def open(self) -> None:
-        """Raises MetadataUnavailable."""
+        """Open the connection pools. Raises `MetadataUnavailable` if the primary is unreachable."""
         await self._pool.open()
         if self._replica is not None:
             await self._replica.open()
 
     async def close(self) -> None:
-        """What was accepted is finished first."""
+        """Finish all queued operations, then close the connection pools."""
         await asyncio.gather(self._puts.drain(), self._versions.drain(), self._lookups.drain(), self._deletes.drain())
         if self._replica is not None:
             await self._replica.close()
@@ -151,13 +155,13 @@ class MetadataStore:
 
     @property
     def pool(self) -> MetadataPool:
-        """For the other parts of this package that work on the same connections: tasks, journal."""
+        """The connection pool, which other components such as tasks and the journal share."""
         return self._pool
 
     # Reading
 
     async def lookup(self, bucket: BucketRecord, key: str, *, content: bool = True) -> ObjectVersion | None:
-        """The current version, which may be a delete marker. `content=False` leaves inline body and parts out."""
+        """Return the current version or delete marker, or None. `content=False` omits the inline body and parts."""
         if "\0" in key:
             return None
         for _ in range(LOOKUPS_OF_A_MOVING_KEY):
@@ -169,7 +173,7 @@ class MetadataStore:
     async def lookup_version(
         self, bucket: BucketRecord, key: str, version_id: str, *, content: bool = True
     ) -> ObjectVersion | None:
-        """The version with this id; "" is the null version."""
+        """Return the version with the given id, or None. The id "" denotes the null version."""
         if "\0" in key or "\0" in version_id:
             return None
         for _ in range(LOOKUPS_OF_A_MOVING_KEY):
@@ -181,7 +185,7 @@ class MetadataStore:
     async def lookup_range(
         self, bucket: BucketRecord, key: str, version_id: str | None, wanted: Portion
     ) -> ObjectVersion | None:
-        """The current version (None) or the one with this id, with the parts that `wanted` touches."""
+        """Return a version with only the parts that overlap `wanted`. A `version_id` of None means the current one."""
         if "\0" in key or "\0" in (version_id or ""):
             return None
         return await range_lookup.version_of_range(self._pool, Lookup(bucket.id, key), version_id, wanted)
@@ -218,10 +222,10 @@ class MetadataStore:
     async def put(
         self, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions = NO_CONDITIONS
     ) -> Committed:
-        """Makes `new` the current version of its key.
+        """Commit `new` as the current version of its key.
 
-        Raises NoSuchBucket, PreconditionFailed, NoSuchKey (If-Match met nothing), OperationAborted (try again; also
-        where a shared blob was deleted meanwhile), InvalidKey, Overloaded, MetadataUnavailable; and PutBefore.
+        Raises NoSuchBucket, PreconditionFailed, NoSuchKey (If-Match found no object), OperationAborted (retryable, also
+        raised if a shared blob was deleted concurrently), InvalidKey, Overloaded, MetadataUnavailable or PutBefore.
         """
         _require_storable(new.key)
         if not conditions and put_batch_versioned.is_plain(new):
@@ -235,7 +239,7 @@ class MetadataStore:
         )
 
     async def former_put(self, bucket: BucketRecord, token: PutToken) -> FormerPut | None:
-        """What the put with this token came to; None: there was none. Raises TokenReused where it was another one."""
+        """Return the result of an earlier put with this token, or None. Raises TokenReused if the request differed."""
         return await guards.former_put(self._pool, bucket, token)
 
     async def _put_in_batch(self, bucket: BucketRecord, new: NewVersion) -> Committed | Refusal:
@@ -249,7 +253,7 @@ class MetadataStore:
         return outcome
 
     async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[Deleted | DomainError]:
-        """Deletes each item by itself; the outcomes are in the order of the items. Raises only what concerns all."""
+        """Delete each item independently and return the outcomes in order. Errors of one item are not raised."""
         outcomes: list[Deleted | DomainError] = []
         for start in range(0, len(items), DELETES_AT_ONCE):
             together = items[start : start + DELETES_AT_ONCE]
@@ -274,10 +278,10 @@ class MetadataStore:
             return error
 
     async def rename(self, bucket: BucketRecord, wanted: Rename) -> None:
-        """In place of what has the new key already.
+        """Rename an object, replacing any object at the new key.
 
-        Raises VersioningUnwanted, PreconditionFailed, TokenReused, NoSuchBucket, NoSuchKey, and OperationAborted where
-        the source was overwritten since it was looked up.
+        Raises VersioningUnwanted, PreconditionFailed, TokenReused, NoSuchBucket, NoSuchKey, or OperationAborted if the
+        source was overwritten after it was looked up.
         """
         _require_storable(wanted.key)
         await self._transaction(
@@ -286,15 +290,15 @@ class MetadataStore:
         )
 
     async def was_renamed(self, bucket: BucketRecord, token: str, request: bytes) -> bool:
-        """Whether a rename with this token is done already. Raises TokenReused where it was another one."""
+        """Return whether a rename with this token has completed. Raises TokenReused if the request differed."""
         return await renaming.was_renamed(self._pool, bucket, token, request)
 
     async def put_tags(
         self, bucket: BucketRecord, key: str, version_id: str | None, tags: Mapping[str, str]
     ) -> str | None:
-        """Replaces all tags (none: removes them); the id of the version, None in a bucket without versioning.
+        """Replace all tags of a version and return its id, or None in an unversioned bucket.
 
-        Raises NoSuchKey, NoSuchVersion, MarkerNotAllowed, NoSuchBucket.
+        Empty `tags` removes them. Raises NoSuchKey, NoSuchVersion, MarkerNotAllowed or NoSuchBucket.
         """
         _require_storable(key)
         return await self._transaction(
@@ -303,14 +307,17 @@ class MetadataStore:
         )
 
     async def put_acl(self, bucket: BucketRecord, version: ObjectVersion, acl: str) -> None:
-        """Raises NoSuchBucket, OperationAborted (the version was overwritten or deleted since it was looked up)."""
+        """Replace a version's ACL.
+
+        Raises NoSuchBucket, or OperationAborted if the version was overwritten or deleted after it was looked up.
+        """
         await self._transaction(
             lambda connection: access_lists.put_acl(connection, bucket, version, acl),
             what=f"the key {version.key!r}",
         )
 
     async def restore(self, bucket: BucketRecord, version: ObjectVersion, until: datetime) -> None:
-        """Raises what `put_acl` raises."""
+        """Mark an archived version as restored until `until`. Raises the same errors as `put_acl`."""
         await self._transaction(
             lambda connection: restore.restore(connection, bucket, version, until),
             what=f"the key {version.key!r}",
@@ -325,7 +332,10 @@ class MetadataStore:
         *,
         bypass_governance: bool = False,
     ) -> None:
-        """None takes it off. Raises ObjectLocked, ObjectLockDisabled, and what `put_tags` raises."""
+        """Set a version's retention, or remove it if `retention` is None.
+
+        Raises ObjectLocked, ObjectLockDisabled or the errors of `put_tags`.
+        """
         _require_storable(key)
         await self._transaction(
             lambda connection: object_lock.put_retention(
@@ -335,7 +345,7 @@ class MetadataStore:
         )
 
     async def put_legal_hold(self, bucket: BucketRecord, key: str, version_id: str | None, *, on: bool) -> None:
-        """Raises ObjectLockDisabled, and what `put_tags` raises."""
+        """Set or clear a version's legal hold. Raises ObjectLockDisabled or the errors of `put_tags`."""
         _require_storable(key)
         await self._transaction(
             lambda connection: object_lock.put_legal_hold(connection, bucket, key, version_id, on=on),
@@ -352,7 +362,7 @@ class MetadataStore:
         checksum_algorithm: ChecksumAlgorithm | None = None,
         checksum_type: ChecksumType | None = None,
     ) -> UploadRecord:
-        """Raises NoSuchBucket."""
+        """Start a multipart upload. Raises NoSuchBucket."""
         _require_storable(key)
         return await multipart.create_upload(
             self._pool,
@@ -364,7 +374,7 @@ class MetadataStore:
         )
 
     async def upload(self, bucket: BucketRecord, key: str, upload_id: str) -> UploadRecord:
-        """An upload in progress. Raises NoSuchUpload."""
+        """Return a multipart upload that is in progress. Raises NoSuchUpload."""
         return await multipart.find_upload(self._pool, bucket, key, upload_id)
 
     async def put_part(
@@ -376,7 +386,7 @@ class MetadataStore:
         shared: bool = False,
         owed_shards: Sequence[int] = (),
     ) -> PartRecord:
-        """Keeps a part, in place of an earlier one of its number. Raises NoSuchUpload, OperationAborted."""
+        """Store a part, replacing any earlier one with the same number. Raises NoSuchUpload or OperationAborted."""
         return await self._transaction(
             lambda connection: multipart.put_part(
                 connection, bucket, upload_id, part, shared=shared, owed_shards=owed_shards
@@ -385,7 +395,7 @@ class MetadataStore:
         )
 
     async def list_parts(self, bucket: BucketRecord, upload_id: str, *, after: int = 0, limit: int = 1000) -> PartPage:
-        """Raises NoSuchUpload."""
+        """Return a page of an upload's parts. Raises NoSuchUpload."""
         return await multipart.list_parts(self._pool, bucket, upload_id, after=after, limit=limit)
 
     async def list_uploads(
@@ -411,10 +421,10 @@ class MetadataStore:
     async def complete_upload(
         self, bucket: BucketRecord, upload_id: str, new: NewVersion, conditions: WriteConditions = NO_CONDITIONS
     ) -> Committed:
-        """Turns the parts that `new` names into its version; the upload's other parts are given back.
+        """Commit the parts listed in `new` as a version and release the upload's other parts.
 
-        Again with the same ETag it answers the same; `new.parts` may be empty then. Raises NoSuchUpload, InvalidPart,
-        and what `put` raises.
+        Repeating the call with the same ETag returns the same result, and `new.parts` may then be empty. Raises
+        NoSuchUpload, InvalidPart or the errors of `put`.
         """
         return await self._transaction(
             lambda connection: multipart.complete_upload(connection, bucket, upload_id, new, conditions),
@@ -423,7 +433,7 @@ class MetadataStore:
         )
 
     async def abort_upload(self, bucket: BucketRecord, upload_id: str) -> None:
-        """Raises NoSuchUpload."""
+        """Abort a multipart upload and release its parts. Raises NoSuchUpload."""
         await self._transaction(
             lambda connection: multipart.abort_upload(connection, bucket, upload_id),
             what=f"the upload {upload_id!r}",
@@ -435,29 +445,32 @@ class MetadataStore:
         return await bucket_rows.bucket_state(self._pool, bucket_id)
 
     async def set_versioning(self, bucket_id: int, versioning: Versioning) -> None:
-        """Raises NoSuchBucket, VersioningImmutable, InvalidArgument (versioning is never switched off again)."""
+        """Enable or suspend versioning.
+
+        Raises NoSuchBucket, VersioningImmutable, or InvalidArgument on an attempt to make the bucket unversioned again.
+        """
         await self._pool.transaction(
             lambda connection: bucket_rows.set_versioning(connection, bucket_id, versioning),
             what=f"bucket {bucket_id}",
         )
 
     async def set_object_lock(self, bucket_id: int, default: DefaultRetention | None) -> None:
-        """Switches it on, for good, with this default retention. Raises NoSuchBucket, VersioningRequired."""
+        """Enable Object Lock permanently and set the default retention. Raises NoSuchBucket or VersioningRequired."""
         await self._pool.transaction(
             lambda connection: bucket_rows.set_object_lock(connection, bucket_id, default),
             what=f"bucket {bucket_id}",
         )
 
     async def postpone_removal(self, shards_ids: Collection[UUID]) -> None:
-        """Shards with these ids that nothing refers to any more stay for another whole grace."""
+        """Restart the deletion grace period of the unreferenced shards with the given ids."""
         await release.postpone_removal(self._pool, shards_ids)
 
     async def released_blob(self, blob_id: UUID) -> BlobRecord | None:
-        """The blob if nothing refers to it; None where something does, or where its row is gone."""
+        """Return an unreferenced blob, or None if it is still referenced or its row is gone."""
         return await release.released_blob(self._pool, blob_id)
 
     async def forget_blob(self, blob_id: UUID) -> None:
-        """Deletes the row of a blob that nothing refers to; idempotent."""
+        """Delete the row of an unreferenced blob. This is idempotent."""
         await release.forget_blob(self._pool, blob_id)
 
     async def _transaction(
@@ -477,7 +490,10 @@ class MetadataStore:
             self._waiting -= 1
 
     async def _learn(self, bucket: BucketRecord, outcome: object) -> None:
-        """Remembers a bucket with versioning, which it never loses; its writes take the other way at once."""
+        """After a batch rejected the bucket, cache whether it is versioned, so that later writes skip that batch.
+
+        A bucket never becomes unversioned again.
+        """
         if outcome is not Refusal.BUCKET:
             return
         state = await self.bucket_state(bucket.id)

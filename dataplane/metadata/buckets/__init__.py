@@ -1,1 +1,1 @@
-"""Rows of buckets."""
+"""Access to bucket state in the regional database."""

@@ -1,4 +1,4 @@
-"""The state row of a bucket, for the data plane: reading it, switching versioning and object lock."""
+"""Reads a bucket's state row and changes its versioning and Object Lock settings for the data plane."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ async def bucket_state(pool: MetadataPool, bucket_id: int) -> BucketState | None
 
 
 async def set_versioning(connection: Connection, bucket_id: int, versioning: Versioning) -> None:
-    """Inside a transaction."""
+    """Enable or suspend versioning. Must be called inside a transaction."""
     now, object_lock = await _hold(connection, bucket_id)
     if now is versioning:
         return
@@ -60,7 +60,7 @@ async def set_versioning(connection: Connection, bucket_id: int, versioning: Ver
 
 
 async def set_object_lock(connection: Connection, bucket_id: int, default: DefaultRetention | None) -> None:
-    """Inside a transaction. Switches it on, for good, and replaces the default retention."""
+    """Enable Object Lock permanently and replace the default retention. Must be called inside a transaction."""
     versioning, _ = await _hold(connection, bucket_id)
     if versioning is not Versioning.ENABLED:
         raise VersioningRequired(str(bucket_id))
@@ -74,7 +74,10 @@ async def set_object_lock(connection: Connection, bucket_id: int, default: Defau
 
 
 async def _hold(connection: Connection, bucket_id: int) -> tuple[Versioning, bool]:
-    """Versioning and object lock, which nobody else changes, nor commits by, until the transaction ends."""
+    """Lock the bucket's state row and return its versioning and Object Lock settings.
+
+    The lock blocks other state changes and object commits until the transaction ends.
+    """
     cursor = await connection.execute(HOLD_STATE, {"bucket_id": bucket_id}, binary=True)
     row = await cursor.fetchone()
     if row is None or row[2]:

@@ -1,6 +1,6 @@
-"""The regional half of a bucket's life, for the control plane: synchronous, over Django's connection.
+"""Creates and retires buckets in the regional database on behalf of the control plane.
 
-Implements `dataplane.ports.RegionalBuckets`. Must not know tenants, names or the global database.
+Implements `dataplane.ports.RegionalBuckets` synchronously, over Django's connection.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.metadata.tasks.task_enqueue import insert_tasks
 
 LOCK_TIMEOUT = "5s"
-"""How long a retirement waits for the commits that are under way; each takes milliseconds."""
+"""The maximum time that retiring a bucket waits for commits in progress, which take milliseconds each."""
 
 ENSURE = statement(
     f"""
@@ -58,13 +58,13 @@ _LOCK_NOT_AVAILABLE = "55P03"
 
 
 class RegionalBucketStates:
-    """Every call is a transaction of its own on the database behind `alias`."""
+    """Manages bucket state rows. Each call is a separate transaction on the Django database `alias`."""
 
     def __init__(self, alias: str = "regional") -> None:
         self._alias = alias
 
     def ensure(self, bucket_id: int, *, versioning: Versioning, object_lock: bool) -> None:
-        """Makes the state row if it is not there; one that is there keeps what it says."""
+        """Create the bucket's state row if it does not exist. An existing row is left unchanged."""
         parameters = {"bucket_id": bucket_id, "versioning": int(versioning), "object_lock": object_lock}
         try:
             with connections[self._alias].cursor() as cursor:
@@ -73,12 +73,13 @@ class RegionalBucketStates:
             raise MetadataUnavailable(str(error)) from error
 
     def retire(self, bucket_id: int) -> bool:
-        """Marks the bucket deleted if it has no version, marker or PersonalDB group; False where it has. A task ends
-        its uploads.
+        """Mark the bucket deleted and queue a task that aborts its uploads.
 
-        Race-free: every commit holds the state row FOR KEY SHARE. Those under way are waited for, and later ones
-        wait for this transaction and then read `deleted`. The look inside is a statement of its own, after the lock:
-        only then does its snapshot hold all that was committed before.
+        Return False if the bucket still has a version, a delete marker or a PersonalDB group.
+
+        This is free of races because every commit holds the state row FOR KEY SHARE. Commits in progress finish first,
+        and later ones wait for this transaction and then read `deleted`. The emptiness check is a separate statement
+        after the lock, so that its snapshot includes all earlier commits.
         """
         parameters = {"bucket_id": bucket_id}
         try:

@@ -1,1 +1,1 @@
-"""Connections, batches, statements: how the regional database is reached."""
+"""Connection pooling, batching and statement execution for the regional database."""

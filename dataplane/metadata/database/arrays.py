@@ -1,8 +1,8 @@
-"""Columns of a batch as PostgreSQL arrays in the binary format, with types that do not depend on the values.
+"""Encodes the columns of a batch as binary PostgreSQL arrays with fixed types.
 
-psycopg derives an array's type from its elements (smallint[] here, bigint[] there, text[] where all are NULL), so
-one statement would be prepared once for every mixture; and bytea as text costs four times the CPU. These wrappers fix
-the type by class. Must not know any table.
+psycopg infers an array's type from its elements (smallint[], bigint[], or text[] if all are NULL), so a statement would
+be prepared once for every combination. Sending bytea as text also costs four times the CPU. With these wrappers, the
+class determines the type.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from psycopg.types.numeric import Int8BinaryDumper
 
 _HEADER = struct.Struct("!iiIii")
 _HEADER_OF_ONE = struct.Struct("!iiIiii")
-"""With the length of the element."""
+"""The header of a single-element array, followed by the length of the element."""
 _EMPTY = struct.Struct("!iiI")
 _LENGTH = struct.Struct("!i")
 _NULL = b"\xff\xff\xff\xff"
@@ -92,7 +92,7 @@ class Int8Array(PgArray):
 
 
 class TextArray(PgArray):
-    """Also for types that PostgreSQL reads from text by a cast: jsonb, smallint[] and the like."""
+    """A text[] array. It also carries types that PostgreSQL casts from text, such as jsonb and smallint[]."""
 
     __slots__ = ()
     element_oid, array_oid = _TEXT, 1009
@@ -109,7 +109,7 @@ class BoolArray(PgArray):
 
 
 class TimeArray(PgArray):
-    """Aware datetimes."""
+    """A timestamptz[] array of timezone-aware datetimes."""
 
     __slots__ = ()
     element_oid, array_oid = _TIMESTAMPTZ, 1185
@@ -128,7 +128,7 @@ class _PgArrayDumper(Dumper):
 
 
 def register_types(adapters: AdaptersMap) -> None:
-    """Makes a connection send the arrays above, and every int as bigint whatever its size."""
+    """Register dumpers for the `PgArray` classes, and one that sends every int as bigint."""
     for kind in (Int8Array, TextArray, ByteaArray, BoolArray, TimeArray, UuidArray):
         dumper = type(f"{kind.__name__}Dumper", (_PgArrayDumper,), {"oid": kind.array_oid})
         adapters.register_dumper(kind, dumper)

@@ -1,7 +1,7 @@
-"""Micro-batching: what arrives while a statement is under way goes out together with the next one.
+"""Micro-batching: items that arrive while a statement is running are sent together in the next one.
 
-Alone, an item goes at once. A failing batch is repeated item by item, so that one bad request fails nobody else.
-Must not know SQL.
+An idle batcher sends an item immediately. A failed batch is retried item by item, so that one bad request does not fail
+the others.
 """
 
 from __future__ import annotations
@@ -21,23 +21,26 @@ Outcome = TypeVar("Outcome")
 
 @dataclass(frozen=True, slots=True)
 class BatchLimits:
-    """Bounds of one batcher. The defaults were measured: more flights or larger batches gain nothing on two cores."""
+    """The limits of a batcher. In measurements on two cores, more concurrency or larger batches gained nothing."""
 
     flights: int = 2
     batch_items: int = 64
     batch_bytes: int = 1 << 20
-    """Above it PostgreSQL spills the batch to temporary files (work_mem)."""
+    """The maximum size of a batch. PostgreSQL spills larger ones to temporary files (work_mem)."""
     queue_items: int = 4096
     queue_bytes: int = 64 << 20
     queue_seconds: float = 15.0
-    """Who waited longer is refused instead of sent: whoever asked has given up or will ask again."""
+    """The maximum time in the queue. Older items are rejected, because the client has given up or will retry."""
 
 
 DEFAULT_LIMITS = BatchLimits()
 
 
 class Batcher(Generic[Item, Outcome]):
-    """`run(items)` answers one outcome per item, in order. `identity` names what may occur only once in a batch."""
+    """Queues items and passes them to `run` in batches.
+
+    `run(items)` returns one outcome per item, in order. Items with the same `identity` never share a batch.
+    """
 
     def __init__(
         self,
@@ -59,7 +62,10 @@ class Batcher(Generic[Item, Outcome]):
         self._flights: set[asyncio.Task[None]] = set()
 
     def submit(self, item: Item) -> asyncio.Future[Outcome]:
-        """Raises Overloaded where the queue is full. A cancelled future is taken out unless it is under way."""
+        """Queue an item and return a future for its outcome.
+
+        Raises `Overloaded` if the queue is full. Cancelling the future drops the item unless it was already sent.
+        """
         limits = self._limits
         weight = self._weight_bytes(item) if self._weight_bytes else 0
         if len(self._queue) >= limits.queue_items or self._queued_bytes + weight > limits.queue_bytes:
@@ -76,7 +82,7 @@ class Batcher(Generic[Item, Outcome]):
         return future
 
     async def drain(self) -> None:
-        """Waits until nothing is queued and nothing is under way."""
+        """Wait until the queue is empty and no batch is in flight."""
         while self._flights:
             await asyncio.wait(self._flights)
 

@@ -1,9 +1,8 @@
-"""Statements sent on a connection without the driver's cursors, for those that run thousands of times a second.
+"""Executes statements without psycopg's cursors, for queries that run thousands of times a second.
 
-For each execution the driver makes a cursor, looks up the types of all columns, puts the socket into the event loop and
-takes it out again, which costs more than a short statement. Here a connection keeps all of that from one execution to
-the next. Statements are prepared, rows come in the binary format, and the driver converts the values as ever.
-Must not know: any table, which connection is free, what a failure means to the caller.
+For each execution, psycopg creates a cursor, looks up the column types, and adds the socket to the event loop and
+removes it again. That costs more than a short statement, so this module reuses that state across executions. Statements
+are prepared, rows arrive in binary format, and psycopg converts the values as usual.
 """
 
 from __future__ import annotations
@@ -25,7 +24,10 @@ from psycopg.rows import TupleRow
 from dataplane.metadata.database import patient_connection
 
 MAX_PREPARED: Final = 100
-"""On one connection, as the driver has it: the server keeps a plan for each. Then they begin anew."""
+"""The maximum number of prepared statements per connection, the same as psycopg's.
+
+The server stores a plan for each. At the limit, all are deallocated.
+"""
 CANCEL_SECONDS: Final = 5.0
 
 _PLACEHOLDER: Final = re.compile(rb"%\((\w+)\)s|%%")
@@ -33,7 +35,7 @@ _PLACEHOLDER: Final = re.compile(rb"%\((\w+)\)s|%%")
 
 @lru_cache(maxsize=1024)
 def numbered(query: bytes) -> tuple[bytes, tuple[str, ...]]:
-    """The statement as PostgreSQL has it, with `$1` for `%(name)s`, and the names in that order."""
+    """Replace `%(name)s` placeholders with `$1`, `$2` and so on. Return the SQL and the names in that order."""
     places: dict[bytes, int] = {}
 
     def place(found: re.Match[bytes]) -> bytes:
@@ -45,7 +47,7 @@ def numbered(query: bytes) -> tuple[bytes, tuple[str, ...]]:
 
 
 class _Statement:
-    """What is kept of one statement."""
+    """The cached state of one statement on one connection."""
 
     __slots__ = ("adapt", "formats", "has_loaders", "names", "prepared", "text")
 
@@ -54,13 +56,16 @@ class _Statement:
         self.formats = [PyFormat.AUTO] * len(self.names)
         self.adapt = Transformer(connection)
         self.has_loaders = False
-        """Whether `adapt` knows the types of the columns."""
+        """Whether the loaders for the column types have been set on `adapt`."""
         self.prepared: dict[tuple[int, ...], bytes] = {}
-        """Names, by the types of the parameters: None has another than a text."""
+        """The prepared statement names, keyed by parameter types. None and a string have different types."""
 
 
 class DirectStatements:
-    """Of one connection in autocommit mode, one at a time. Call `rest` before the connection is used otherwise."""
+    """Executes statements one at a time on an autocommit connection.
+
+    Call `rest` before using the connection in any other way.
+    """
 
     def __init__(self, connection: patient_connection.AsyncPatientConnection) -> None:
         self._connection = connection
@@ -69,20 +74,20 @@ class DirectStatements:
         self._statements: dict[bytes, _Statement] = {}
         self._serial = count()
         self._socket = -1
-        """While the event loop watches it."""
+        """The file descriptor that is registered with the event loop, or -1."""
         self._answer: asyncio.Future[Any] | None = None
-        """Whom the result is for."""
+        """The future that receives the result of the running statement."""
         self._result: Any = None
         self._asked_at = 0.0
         self._timer: asyncio.TimerHandle | None = None
 
     @property
     def busy(self) -> bool:
-        """Whether a statement is under way whose caller was cancelled: `settle` must follow."""
+        """Whether a statement is still running after its caller was cancelled. If so, `settle` must be called."""
         return self._answer is not None
 
     async def rows(self, query: bytes, parameters: Mapping[str, Any]) -> list[TupleRow]:
-        """All rows of one statement, which is a transaction of its own. Raises psycopg's errors."""
+        """Run a statement in its own transaction and return all rows. Raises psycopg's errors."""
         try:
             return await self._rows(query, parameters)
         except (pg.InvalidSqlStatementName, pg.FeatureNotSupported):
@@ -91,7 +96,7 @@ class DirectStatements:
             return await self._rows(query, parameters)
 
     def forget(self) -> None:
-        """What was prepared may be gone: the driver discards everything where a transaction is rolled back."""
+        """Clear the cache of prepared statements. psycopg deallocates all of them when a transaction rolls back."""
         self._statements.clear()
 
     async def _rows(self, query: bytes, parameters: Mapping[str, Any]) -> list[TupleRow]:
@@ -127,7 +132,7 @@ class DirectStatements:
         return name
 
     def rest(self) -> None:
-        """Leaves the socket to whoever uses the connection next."""
+        """Unregister the socket and the timer from the event loop, so that other code can use the connection."""
         if self._socket >= 0:
             self._loop.remove_reader(self._socket)
             self._loop.remove_writer(self._socket)
@@ -137,7 +142,7 @@ class DirectStatements:
             self._timer = None
 
     async def settle(self) -> None:
-        """Has the server end what nobody waits for any more. Where it does not, the connection is closed."""
+        """Cancel an abandoned statement on the server. Close the connection if that fails."""
         self.rest()
         self._answer = self._result = None
         try:
@@ -149,7 +154,7 @@ class DirectStatements:
     # ------------------------------------------------------------ the socket
 
     async def _answered(self) -> Any:
-        """The result of what was sent. Raises the error that it is."""
+        """Wait for the result of the command that was sent and return it, or raise it if it is an error."""
         loop = self._loop
         if self._socket < 0:
             self._socket = self._pgconn.socket
@@ -166,7 +171,7 @@ class DirectStatements:
         return result
 
     def _send(self) -> None:
-        """The rest of a statement that was longer than the socket's buffer."""
+        """Send the remainder of a statement that did not fit into the socket buffer."""
         try:
             if self._pgconn.flush():
                 return
@@ -195,14 +200,14 @@ class DirectStatements:
             answer.set_result(result)
 
     def _fail(self, error: psycopg.Error) -> None:
-        """The connection is gone."""
+        """Stop watching a lost connection and pass `error` to the waiting caller."""
         self.rest()
         answer, self._answer, self._result = self._answer, None, None
         if answer is not None and not answer.done():
             answer.set_exception(error)
 
     def _look(self) -> None:
-        """One timer for many statements: it finds out how long the one under way has taken."""
+        """Fail the running statement if it has timed out, or reschedule the timer that all statements share."""
         self._timer = None
         if self._answer is None:
             return

@@ -1,8 +1,7 @@
-"""Connections that notice when nobody answers: a host that died, a server or a pooler that hangs, a route that is gone.
+"""Database connections with a client-side timeout, which detects dead hosts, hung servers and lost routes.
 
-PostgreSQL ends its own statements, but only while it runs. Without a bound on our side a statement that nobody answers
-waits for as long as TCP does, a quarter of an hour or for ever, and whatever waits for it as well. Must not know any
-table.
+PostgreSQL enforces its statement timeout only while it is running. Without a client-side limit, a statement and
+everything that depends on it would wait as long as TCP does: 15 minutes, or indefinitely.
 """
 
 from __future__ import annotations
@@ -20,29 +19,38 @@ if TYPE_CHECKING:
     from dataplane.metadata.database.direct_statements import DirectStatements
 
 SILENT_SECONDS = 35.0
-"""Longer than the server lets one of our statements take, so that it has the first word."""
+"""The client-side response timeout. It exceeds the server's statement timeout, so that the latter fires first."""
 WAKE_SECONDS: Final = 0.1
-"""psycopg's own: how often a thread that waits looks whether it was interrupted."""
+"""The interval at which a waiting thread checks for interrupts. This is psycopg's default."""
 RECONNECT_SECONDS: Final = 5.0
-"""For a pool's `reconnect_timeout`: it tries in ever longer intervals, up to this. By default that is five minutes, and
-a database that was away for two minutes would be found two minutes after it is back."""
+"""The `reconnect_timeout` of a pool, which limits its reconnection backoff.
+
+With the default of five minutes, a database that was down for two minutes would be found only two minutes after it
+returned.
+"""
 HOPELESS_AFTER: Final = 2
-"""So many times `RECONNECT_SECONDS` without a connection, and the server will hardly be back at any moment."""
+"""The number of `RECONNECT_SECONDS` periods without a connection after which an outage counts as prolonged."""
 HOPELESS_WAIT_SECONDS: Final = 1.0
-"""For a connection, from then on: requests are refused soon, and the first after its return are served."""
+"""The time to wait for a connection during a prolonged outage.
+
+Requests fail quickly, but the first ones after the server returns are still served.
+"""
 SERVER_OPTIONS: Final[Mapping[str, str]] = {
     "connect_timeout": "5",
     "tcp_user_timeout": "15000",  # ms: nothing of what we sent was even received
 }
-"""Of libpq, for connections of a process that serves; what a URL says itself goes before."""
+"""The default libpq options of server processes. Options in the database URL take precedence."""
 
 # Of an OperationalError: none where the connection just broke, else the server said that it is going away.
 _CONNECTION_LOST = (None, "57P01", "57P02", "57P03", "08000", "08003", "08006")
 
 
 class Patience:
-    """How long callers wait in line for a connection of a pool: as long as the pool was told while its server may only
-    restart, and shortly once it has been away for longer. One for each pool."""
+    """Adjusts how long callers wait for a connection from one pool.
+
+    The pool's configured timeout applies while the server may just be restarting, and a short one during a prolonged
+    outage.
+    """
 
     def __init__(self) -> None:
         self._pool: ConnectionPool[Any] | AsyncConnectionPool[Any] | None = None
@@ -50,7 +58,10 @@ class Patience:
         self._failures = 0
 
     def lose(self, pool: ConnectionPool[Any] | AsyncConnectionPool[Any]) -> Any:
-        """For the pool's `reconnect_failed`. Has it try again, for those who wait in line; awaitable if the pool is."""
+        """Count a failed reconnection and make the pool try again for its waiting callers.
+
+        This is the pool's `reconnect_failed` callback. The result is awaitable if the pool is asynchronous.
+        """
         if not self._failures:
             self._pool, self._wait_seconds = pool, pool.timeout
         self._failures += 1
@@ -59,17 +70,20 @@ class Patience:
         return pool.check()
 
     def regain(self, _connection: object = None) -> None:
-        """A connection works. Also for a pool's `reset`, which hears of each one that comes back from its use."""
+        """Restore the pool's timeout once a connection works.
+
+        This can also be the pool's `reset` callback, which runs for each returned connection.
+        """
         if self._pool is not None and self._failures:
             self._pool.timeout, self._failures = self._wait_seconds, 0
 
 
 class ServerSilent(psycopg.OperationalError):
-    """Nobody answered for `SILENT_SECONDS`. What else is connected to that server waits as vainly."""
+    """The server did not respond within `SILENT_SECONDS`. Its other connections are presumed dead too."""
 
 
 class PatientConnection(psycopg.Connection[TupleRow]):
-    """For threads."""
+    """A blocking connection that raises `ServerSilent` if the server stops responding."""
 
     def wait(self, gen: Any, interval: float = WAKE_SECONDS, timeout: float | None = None) -> Any:
         try:
@@ -80,19 +94,19 @@ class PatientConnection(psycopg.Connection[TupleRow]):
 
 
 class AsyncPatientConnection(psycopg.AsyncConnection[TupleRow]):
-    """For an event loop."""
+    """An asyncio connection that raises `ServerSilent` if the server stops responding."""
 
     owns_session = False
-    """Whether the server keeps a session for it alone. `MetadataPool` finds out."""
+    """Whether the connection has a dedicated server session, without a pooler. `MetadataPool` detects this."""
     direct: DirectStatements | None = None
-    """Where it does."""
+    """The cursorless statement executor, set only if the connection has a dedicated session."""
     generation = 0
-    """How often the server had been lost when the connection was made."""
+    """The number of times that the pool had lost the server when this connection was opened."""
     _more_seconds = 0.0
 
     @contextmanager
     def expecting_silence(self, seconds: float) -> Iterator[None]:
-        """For a statement that takes long by nature."""
+        """Extend the timeout by `seconds` for a statement that is expected to be slow."""
         self._more_seconds = seconds
         try:
             yield
@@ -100,7 +114,7 @@ class AsyncPatientConnection(psycopg.AsyncConnection[TupleRow]):
             self._more_seconds = 0.0
 
     async def wait(self, gen: Any, interval: float = SILENT_SECONDS, timeout: float | None = None) -> Any:
-        """Unlike a thread it need not wake up to be interrupted."""
+        """Wait for an operation, with a timeout. Unlike a thread, a task does not need to poll for interrupts."""
         most_seconds = SILENT_SECONDS + self._more_seconds if timeout is None else timeout
         try:
             return await super().wait(gen, interval, most_seconds)
@@ -110,14 +124,14 @@ class AsyncPatientConnection(psycopg.AsyncConnection[TupleRow]):
 
 
 def _give_up_if_silent(connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any], error: Exception) -> None:
-    """The statement may still be running: nothing else can be asked on this connection."""
+    """Close the connection and raise `ServerSilent` if a statement is still active, which makes it unusable."""
     if connection.pgconn.transaction_status == TransactionStatus.ACTIVE:
         connection.pgconn.finish()
         raise ServerSilent(f"no answer for {SILENT_SECONDS:g} s") from error
 
 
 def is_lost(error: BaseException | None) -> bool:
-    """Whether the connection is gone, not only one that could not be had."""
+    """Return whether `error` means that a connection was lost, as opposed to the pool having none to offer."""
     return (
         isinstance(error, psycopg.OperationalError)
         and not isinstance(error, PoolTimeout | PoolClosed | TooManyRequests)

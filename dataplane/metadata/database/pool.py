@@ -1,7 +1,7 @@
-"""Connections of the hot path: psycopg's pool, the session settings, and what a database failure means.
+"""The connection pool of the request path, with its session settings and its mapping of database errors.
 
-Must not know any table. A commit whose connection died may have happened: `MetadataUnavailable` never means
-"not stored", and nobody may clean up after it what the commit refers to.
+A commit may have succeeded even though its connection died. `MetadataUnavailable` therefore never means "not stored",
+and callers must not clean up the data that such a commit refers to.
 """
 
 from __future__ import annotations
@@ -45,20 +45,20 @@ Connection = AsyncPatientConnection
 Result = TypeVar("Result")
 
 OBJECTION_SECONDS = 2.0
-"""For the statement by which a replica says whether it can answer: the primary could meanwhile."""
+"""The timeout of the query that checks whether a replica can serve a read. The primary is the fallback."""
 ATTEMPTS = 5
-"""Of a transaction that lost a race or was the victim of a deadlock."""
+"""The maximum number of attempts for a transaction that loses a race or is a deadlock victim."""
 
 WAIT_SECONDS = 10.0
-"""For a free connection, among `MAX_WAITING`."""
+"""The maximum time to wait for a free connection. At most `MAX_WAITING` callers can wait."""
 MAX_WAITING = 4096
 STATEMENT_SECONDS = 30.0
 LOCK_SECONDS = 10.0
 
 SAMPLE_EVERY_SECONDS = 1.0
-"""How often the use of the connections is measured."""
+"""The interval at which connection usage is sampled."""
 SAMPLE_IDLE_SECONDS = 60.0
-"""The same while nobody uses them."""
+"""The sampling interval while the pool is idle."""
 
 _SETTINGS = {
     **session_settings.NEEDED,
@@ -76,12 +76,15 @@ _FAILURES = (psycopg.Error, PoolTimeout, PoolClosed, TooManyRequests, UnicodeEnc
 
 
 class RacedError(Exception):
-    """Somebody else changed the key between our look and our write: roll back and look again."""
+    """Another transaction changed the key between the read and the write. The transaction must be retried."""
 
 
 class MetadataPool:
-    """Finds out by itself where a pooler (PgBouncer) lends it sessions: then it prepares nothing and leaves no settings
-    behind. `prepare=False`: it takes that for granted. `on_connect` gets each new connection before anybody else."""
+    """An asyncio pool of connections to the regional database.
+
+    The pool detects a pooler such as PgBouncer, and then uses neither prepared statements nor session-level settings.
+    `prepare=False` assumes a pooler. `on_connect` is called with each new connection before its first use.
+    """
 
     def __init__(
         self,
@@ -122,17 +125,17 @@ class MetadataPool:
             name="metadata",
         )
         self._generation = 0
-        """Raised where the server is seen to be gone: older connections are not trusted."""
+        """A counter that is incremented when the server is lost. Connections of earlier generations are not reused."""
         self._at_hand: list[Connection] = []
-        """Lent by the pool and free: whoever comes next takes one without asking it. Given back each second."""
+        """Idle connections that remain checked out for fast reuse. They return to psycopg's pool every second."""
         self._in_line = 0
-        """Callers who wait for the pool."""
+        """The number of callers that are waiting for a connection from psycopg's pool."""
         self._returning: set[asyncio.Task[None]] = set()
         self._sampling: asyncio.Task[None] | None = None
         self._used = asyncio.Event()
 
     async def open(self, *, is_needed: bool = True) -> None:
-        """Raises MetadataUnavailable where no connection comes about, unless it can do without."""
+        """Open the pool. Raises `MetadataUnavailable` if it cannot connect, unless `is_needed` is false."""
         try:
             await self._pool.open(wait=is_needed, timeout=self._wait_seconds)
         except (PoolTimeout, psycopg.Error) as error:
@@ -151,7 +154,7 @@ class MetadataPool:
 
     @asynccontextmanager
     async def connection(self) -> AsyncIterator[Connection]:
-        """An autocommit connection; database errors inside become domain errors."""
+        """Yield an autocommit connection, and convert database errors in the block to domain errors."""
         try:
             connection = await self._take()
             if connection.direct is not None:
@@ -180,9 +183,11 @@ class MetadataPool:
             self._in_line -= 1
 
     async def _give_back(self, connection: Connection) -> None:
-        """To the next caller, or to the pool where somebody waits there. The pool's own way back is in the caller's
-        task. Where that is cancelled halfway, while others wait in line, it loses the connection for good: clients that
-        leave would use it up one by one."""
+        """Hold a connection for the next caller, or return it to psycopg's pool if callers are waiting there.
+
+        The return runs in a shielded task. If it were cancelled halfway while others are waiting, the pool would lose
+        the connection permanently, and disconnecting clients would gradually exhaust it.
+        """
         if (
             not self._in_line
             and connection.generation == self._generation
@@ -203,14 +208,14 @@ class MetadataPool:
         await self._pool.putconn(connection)
 
     async def _give_back_all(self) -> None:
-        """So that the pool can renew them, and has as few as are needed."""
+        """Return all idle connections to psycopg's pool, so that it can renew them or shrink."""
         while self._at_hand:
             await self._return(self._at_hand.pop())
 
     async def fetch(
         self, query: bytes, parameters: dict[str, Any], *, timed_as: Histogram = metrics.DATABASE_OTHER
     ) -> list[TupleRow]:
-        """One statement in a transaction of its own; all its rows. Again where it was the victim of a deadlock."""
+        """Run a statement in its own transaction and return all rows. Retry if it is a deadlock victim."""
         for _ in range(ATTEMPTS - 1):
             try:
                 return await self._fetch(query, parameters, timed_as)
@@ -243,9 +248,10 @@ class MetadataPool:
     async def read(
         self, query: bytes, parameters: dict[str, Any], *, timed_as: Histogram = metrics.DATABASE_OTHER
     ) -> list[TupleRow]:
-        """Like `fetch`, for statements that change nothing: tried again where the connection turns out dead.
+        """Run a read-only statement like `fetch`, and also retry if the connection is dead.
 
-        Twice, since the next may have been made just before the server went; once where it took a long silence to tell.
+        There are two retries, because the next connection may have been opened just before the server failed. There is
+        no second retry after a response timeout.
         """
         for attempt in range(2):
             try:
@@ -264,8 +270,11 @@ class MetadataPool:
     async def read_unless(
         self, objection: bytes, about: dict[str, Any], query: bytes, parameters: dict[str, Any], *, timed_as: Histogram
     ) -> list[TupleRow] | str:
-        """The text that `objection` selects; where that is empty, the rows of `query`. One process of one server
-        answers both, so nothing is tried again; one that does not answer the first at once counts as lost."""
+        """Run the check `objection` and return the text that it selects, or the rows of `query` if that is empty.
+
+        Both statements must run in the same server process, so neither is retried. A server that does not respond to
+        the check within `OBJECTION_SECONDS` is considered lost.
+        """
 
         async def both(rows: Callable[[bytes, dict[str, Any]], Awaitable[list[TupleRow]]]) -> list[TupleRow] | str:
             began = perf_counter()
@@ -306,7 +315,7 @@ class MetadataPool:
             _raise_meaning(error)
 
     async def execute(self, query: bytes, parameters: dict[str, Any]) -> int:
-        """One statement in a transaction of its own; how many rows it found or changed."""
+        """Run a statement in its own transaction and return the number of rows selected or changed."""
         async with self.connection() as connection:
             began = perf_counter()
             hit("metadata.before_statement")
@@ -333,7 +342,7 @@ class MetadataPool:
         what: str,
         timed_as: Histogram = metrics.DATABASE_OTHER,
     ) -> Result:
-        """Runs `work` in a transaction (READ COMMITTED), again if it lost a race. `what` names it to the caller."""
+        """Run `work` in a READ COMMITTED transaction, and retry if it loses a race. `what` names it in errors."""
         for _ in range(ATTEMPTS):
             try:
                 async with self.connection() as connection:
@@ -356,8 +365,10 @@ class MetadataPool:
         raise OperationAborted(what)
 
     async def _sample(self) -> None:
-        """Looking now and then costs requests nothing; taking and giving back are not counted one by one. While
-        nothing is asked it is done seldom."""
+        """Update the connection metrics periodically, and less often while the pool is idle.
+
+        Unlike counting each checkout, sampling adds no cost to requests.
+        """
         try:
             while True:
                 self._used.clear()
@@ -381,8 +392,11 @@ class MetadataPool:
             metrics.DATABASE_WAITING.set(waiting)
 
     async def _learn_from(self, error: BaseException, connection: Connection) -> None:
-        """Where one connection died, the others of that server did: no other caller should have to find out. They are
-        not asked, for a server that hangs does not answer."""
+        """Discard all connections if `error` shows that the server is lost or read-only.
+
+        This spares other callers the same failure. The connections are not probed, because a hung server would not
+        respond.
+        """
         # One that only reads was the primary before, or is a standby behind the primary's old address.
         if (
             is_lost(error) or isinstance(error, pg.ReadOnlySqlTransaction)
@@ -430,12 +444,12 @@ def _raise_meaning(error: Exception) -> NoReturn:
 
 
 def _was_victim(error: OperationAborted) -> bool:
-    """Nothing was changed, and those who were in the way go on."""
+    """Return whether the cause was a deadlock or a serialization failure, after which a retry is safe."""
     return isinstance(error.__cause__, pg.DeadlockDetected | pg.SerializationFailure)
 
 
 def domain_error(error: Exception) -> DomainError | None:
-    """What a failure of the database means to the caller; None for one that is a mistake of ours."""
+    """Return the domain error for a database failure, or None if the failure indicates a bug."""
     match error:
         case TooManyRequests():
             return Overloaded("the metadata connection pool")

@@ -1,6 +1,7 @@
-"""Listings, searches and reports read a replica where one has all that was acknowledged before they began.
+"""Routes listings, searches and reports to a database replica if it is up to date.
 
-Else the primary: so they are never older than with that alone. Must not know: what is read.
+The replica must have every write that was acknowledged before the read began. Otherwise the primary serves the read, so
+results are never stale.
 """
 
 from __future__ import annotations
@@ -25,11 +26,11 @@ from dataplane.metadata.database.tables import statement
 logger = logging.getLogger(__name__)
 
 WAIT_SECONDS: Final = 0.5
-"""For a connection to the replica."""
+"""The maximum time to wait for a pooled connection to the replica."""
 CONNECT_SECONDS: Final = 2
-"""The same for one that is made for a report; libpq takes no less."""
+"""The connect timeout of a report's connection. This is the minimum that libpq accepts."""
 LOOKS: Final = (0.0, 0.001, 0.002, 0.004, 0.008, 0.016)
-"""Seconds before each look whether the replica has caught up."""
+"""The delay in seconds before each check of whether the replica has caught up."""
 SHORTEST_REST_SECONDS: Final = 1.0
 LONGEST_REST_SECONDS: Final = 30.0
 
@@ -39,8 +40,11 @@ _WRITTEN = statement(
     FROM pg_current_wal_insert_lsn() AS lsn
     """
 )
-"""All that can be seen here, with what does not wait for the disk, as documents of text indexes. After a failover the
-timeline is another one: positions of two do not compare."""
+"""The query for the primary's WAL insert position, timeline and system identifier.
+
+The position covers everything visible, including asynchronous commits such as text index documents. A failover starts a
+new timeline, and positions on different timelines are not comparable.
+"""
 _ABOUT: Final = ("position", "timeline", "system")
 _BEHIND: Final = "it is behind"
 _HAS_IT = statement(
@@ -62,12 +66,12 @@ class Reads(Protocol):
     async def read(
         self, query: bytes, parameters: dict[str, Any], *, timed_as: Histogram = metrics.DATABASE_OTHER
     ) -> list[TupleRow]:
-        """One statement that changes nothing; all its rows."""
+        """Run a read-only statement and return all rows."""
         ...
 
 
 class _Replica:
-    """One that cannot be used is left alone for a while, at first a second."""
+    """Tracks the health of a replica. An unusable one is skipped with exponential backoff, starting at one second."""
 
     def __init__(self) -> None:
         self._rests_until = 0.0
@@ -92,7 +96,7 @@ class _Replica:
 
 
 class ReplicaReads(_Replica):
-    """For the statements of a worker's event loop."""
+    """Runs a worker's asynchronous reads on the replica, and falls back to the primary."""
 
     def __init__(self, primary: MetadataPool, dsn: str, *, size: int, prepare: bool) -> None:
         super().__init__()
@@ -127,8 +131,11 @@ class ReplicaReads(_Replica):
     async def _ask(
         self, written: TupleRow, query: bytes, parameters: dict[str, Any], timed_as: Histogram
     ) -> list[TupleRow] | str:
-        """The rows, or why the replica cannot answer for what was `written`. What one connection has seen does not hold
-        for the next: that may lead to another replica, or to this one after a crash, which set it back."""
+        """Return the rows once the replica has replayed up to `written`, or the reason why it cannot serve the read.
+
+        The check is repeated for every read, because another connection may reach a different replica, or one that a
+        crash has set back.
+        """
         about = dict(zip(_ABOUT, written, strict=True))
         for seconds in LOOKS:
             if seconds:
@@ -140,14 +147,14 @@ class ReplicaReads(_Replica):
 
 
 class ReplicaReports(_Replica):
-    """For Django's queries, in any thread. Reports are rare: each has a connection of its own."""
+    """Runs Django queries on the replica, from any thread. Reports are rare, so each opens its own connection."""
 
     def __init__(self, dsn: str) -> None:
         super().__init__()
         self._dsn = dsn
 
     def rows(self, query: QuerySet[Any, Any]) -> list[TupleRow]:
-        """Those of a `values_list` with columns that Django does not convert. Raises `django.db.Error`."""
+        """Return the rows of a `values_list` query whose columns need no conversion. Raises `django.db.Error`."""
         if monotonic() >= self._rests_until:
             with connections[query.db].cursor() as primary:
                 primary.execute(_WRITTEN.decode())
@@ -164,7 +171,10 @@ class ReplicaReports(_Replica):
         return list(query)
 
     def _ask(self, about: dict[str, Any], query: QuerySet[Any, Any]) -> list[TupleRow] | str:
-        """In one transaction, for which a pooler lends the same session."""
+        """Return the rows, or the reason why the replica cannot serve the query.
+
+        The check and the query share a transaction, so that a pooler uses the same session for both.
+        """
         text, parameters = query.query.sql_with_params()
         with PatientConnection.connect(self._dsn, connect_timeout=CONNECT_SECONDS, prepare_threshold=None) as replica:
             replica.isolation_level = psycopg.IsolationLevel.READ_COMMITTED

@@ -1,7 +1,7 @@
-"""What every session with a database must have, whatever the defaults of the server, the database and the role.
+"""The settings that every database session needs, regardless of server, database and role defaults.
 
-A session of our own is given it. Behind a pooler sessions are shared, so the defaults themselves must be right there:
-`anvil_site/databases/given_databases.py` looks at them before a node starts. Must not know: how a connection is made.
+They are applied to each dedicated session. Behind a pooler, sessions are shared and the defaults themselves must be
+correct. `anvil_site/databases/given_databases.py` checks them before a node starts.
 """
 
 from __future__ import annotations
@@ -30,11 +30,16 @@ PATIENT: Final[Mapping[str, str]] = {
     "idle_session_timeout": "0",
     "transaction_timeout": "0",
 }
-"""For sessions that migrate and do rare work: a short default would end a migration halfway. PostgreSQL's own."""
+"""Settings that disable all timeouts, as PostgreSQL does by default.
+
+Migrations and infrequent work use them, because a short timeout would abort a migration halfway.
+"""
 
 STANDSTILL: Final = "8s"
-"""After which the database ends a transaction of ours that stands still: its process was stopped or its host is gone,
-and others wait for its locks. Less than the 10 s that a statement of the data plane waits for a lock."""
+"""The time after which the database aborts an idle transaction.
+
+This releases the locks of a stopped process or a dead host. It is shorter than the data plane's lock timeout of 10 s.
+"""
 
 SET: Final = b"""
     SELECT set_config(name, value, %(in_transaction)s::bool)
@@ -42,6 +47,9 @@ SET: Final = b"""
     WHERE current_setting(name, true) IS NOT NULL AND (name <> 'synchronous_commit' OR current_setting(name) = 'off')
         AND (%(in_transaction)s::bool OR pg_backend_pid() = %(pid)s::int)
     """
-"""Behind a pooler the server's process is another than the one that the connection was told: PgBouncer tells numbers of
-its own. A session's settings would then be somebody else's next, and are left alone; a transaction's are set.
-A server of an older version does not know them all. No row comes back where nothing may be set."""
+"""The statement that applies settings to the session or to the current transaction.
+
+A pooler such as PgBouncer reports a PID that differs from the backend's. In that case session settings would leak to
+other clients, so nothing is set and no rows are returned. Transaction settings are always applied. Settings that an
+older server does not have are skipped.
+"""

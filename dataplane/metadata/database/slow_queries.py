@@ -1,7 +1,4 @@
-"""Queries that take long, in the log: which and how long. Their values, which are people's names, are left out.
-
-Must not know: who asks.
-"""
+"""Logs slow queries with their duration. Parameter values are omitted, because they contain users' names."""
 
 from __future__ import annotations
 
@@ -14,13 +11,13 @@ _MOST_CHARACTERS: Final = 500
 
 
 class Threshold:
-    """Of this process."""
+    """The process-wide duration from which a query is logged as slow."""
 
     seconds = float("inf")
 
 
 def log_from(seconds: float) -> None:
-    """0: never."""
+    """Log queries that take at least `seconds`. A value of 0 disables the log."""
     Threshold.seconds = seconds or float("inf")
 
 

@@ -1,6 +1,6 @@
-"""Names of the regional schema for hand-written SQL, taken from the models; and what a statement is.
+"""Table and column names for raw SQL, derived from the models, and the `Statement` type.
 
-A statement is a constant of its module: the tests find every `Statement` and prepare it against the migrated schema.
+Statements are module-level constants, so that the tests can find each one and prepare it against the migrated schema.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ psycopg._queries.MAX_CACHED_STATEMENT_LENGTH = 16_384
 
 
 class Statement(bytes):
-    """SQL with named placeholders (`%(name)s`), every one of them cast where its type does not follow."""
+    """SQL with named placeholders (`%(name)s`). A placeholder needs a cast if its type cannot be inferred."""
 
     __slots__ = ()
 
@@ -54,7 +54,7 @@ def statement(text: str) -> Statement:
 
 
 def columns(model: type[models.Model], *names: str, prefix: str = "") -> str:
-    """The columns of the named fields, comma separated; a name the model does not have is a FieldDoesNotExist."""
+    """Return the comma-separated column names of the given fields. Raises `FieldDoesNotExist` for unknown ones."""
     return ", ".join(prefix + column(model, name) for name in names)
 
 
@@ -94,5 +94,7 @@ VECTOR_INDEX = VectorIndexRow._meta.db_table
 VERSION_PART = VersionPartRow._meta.db_table
 
 INDEXED_BY_ID = "(version_id <> '' OR NOT is_current)"
-"""Of object_version: what the index by version id holds, in its words, for who looks for one version of a key. Where a
-statement says `NOT is_current` the planner may take the other index and read every past version of the key."""
+"""The predicate of the partial version id index on object_version, for queries that look up one version.
+
+With only `NOT is_current`, the planner may choose the other index and read every noncurrent version of the key.
+"""

@@ -1,1 +1,1 @@
-"""The journal of changes, and what is read from it."""
+"""The journal of object changes, and its readers."""

@@ -1,7 +1,7 @@
-"""Lines of access logs between the processes that write them and the one that delivers them.
+"""Queues access log lines in the database until they are delivered to their target bucket.
 
-Whoever delivers takes rows for a while, stores the object and then deletes them: a crash in between delivers them
-twice, never not at all. Must not know: what a line says, what a key looks like.
+The delivering process claims rows for a limited time, stores the log object and then deletes the rows. A crash in
+between causes a duplicate delivery, never a loss.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import ACCESS_LOG, statement
 
 TAKEN_SECONDS = 60.0
-"""Storing an object of some megabytes takes one, or the store is in trouble."""
+"""The duration of a claim on rows. A healthy store writes a log object of a few megabytes in about a second."""
 
 ADD = statement(
     f"""
@@ -86,12 +86,12 @@ class AccessLogRows:
         )
 
     async def due(self, *, limit: int) -> list[Destination]:
-        """Where something has waited for long enough. `limit` is one of rows: there may be more."""
+        """Return destinations with rows that are due. Only `limit` rows are examined, so there may be more."""
         rows = await self._pool.read(DUE, {"limit": limit, "taken_seconds": TAKEN_SECONDS})
         return [Destination(*row) for row in rows]
 
     async def take(self, destination: Destination, *, limit: int) -> list[TakenLines]:
-        """The oldest rows of a destination that nobody else is delivering, in order."""
+        """Claim the oldest unclaimed rows of a destination and return them in order."""
         parameters = {**destination._asdict(), "limit": limit, "taken_seconds": TAKEN_SECONDS}
         rows = await self._pool.fetch(TAKE, parameters)
         return sorted((TakenLines(row[0], Source(row[1], row[2]), row[3]) for row in rows), key=lambda taken: taken.id)
@@ -104,5 +104,5 @@ class AccessLogRows:
         return await self._pool.execute(EXPIRE, {"target_bucket": target_bucket, "seconds": seconds})
 
     async def forget(self, target_bucket: str) -> None:
-        """What was meant for a bucket that is no more must not turn up in the next one of its name."""
+        """Delete the rows for a deleted target bucket, so that they do not reach a new bucket of the same name."""
         await self._pool.execute(FORGET, {"target_bucket": target_bucket})

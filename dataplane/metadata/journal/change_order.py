@@ -1,11 +1,11 @@
-"""Changes in the order in which each key saw them: by their number. Pure.
+"""Orders journal rows by sequence number, which preserves the order of changes to each key.
 
-A row's number is drawn from a sequence while its transaction holds the key's lock, so within a key it only grows; the
-transactions' own ids may be the other way round. But numbers are committed in any order. A number is settled once every
-transaction that could still write one up to it has ended: `Settling` learns that from looks at the server.
+A row's number is allocated while its transaction holds the key's lock, so numbers increase within a key even if
+transaction ids do not. However, numbers can commit in any order. A number is *settled* once every transaction that
+could still write it or a lower one has ended. `Settling` determines this from samples of the server's state.
 
-Between settled places rows are found by the index on (xid, id). `cuts` divides a long way into pages by number,
-although the index has another order. Must not know: SQL, who reads.
+Rows between settled positions are found through the index on (xid, id). `cuts` splits a long range into pages by
+number, even though the index has a different order.
 """
 
 from __future__ import annotations
@@ -16,16 +16,16 @@ from typing import NamedTuple
 
 
 class ChangePlace(NamedTuple):
-    """What follows it are the rows with a greater number, of transactions that are not older than `floor_xid`."""
+    """A journal position. The rows after it have a greater number and a transaction id of at least `floor_xid`."""
 
     number: int
     floor_xid: int
     since: datetime
-    """No row that follows was made before."""
+    """A lower bound for the creation time of the rows after this position."""
 
 
 class ChangesDropped(Exception):
-    """The journal no longer has all that follows a place. `kept_since`: it has what was made after that."""
+    """The journal no longer has all rows after a position. It is complete only from `kept_since` onward."""
 
     def __init__(self, kept_since: datetime) -> None:
         super().__init__(f"the journal was kept since {kept_since}")
@@ -33,25 +33,25 @@ class ChangesDropped(Exception):
 
 
 class Look(NamedTuple):
-    """The server at one moment. `number` may have been read a little after the rest."""
+    """A sample of the server's transaction state. `number` may have been read slightly after the other fields."""
 
     next_xid: int
-    """No transaction from it on has begun."""
+    """The first transaction id that has not been assigned yet."""
     horizon_xid: int
-    """Every transaction before it has ended."""
+    """The transaction id below which all transactions have ended."""
     number: int
-    """The last one drawn."""
+    """The last sequence number that was allocated."""
     now: datetime
 
 
 class _Mark(NamedTuple):
     place: ChangePlace
     before_xid: int
-    """All numbers up to the place's are of transactions before this one."""
+    """An exclusive upper bound for the ids of the transactions that hold numbers up to `place`."""
 
 
 class Settling:
-    """`head`: the last place that is known to be settled; None until there is one."""
+    """Tracks the latest settled journal position in `head`, which is None until one is known."""
 
     def __init__(self) -> None:
         self.head: ChangePlace | None = None
@@ -61,7 +61,7 @@ class Settling:
         self._latest_mark: _Mark | None = None
 
     def take(self, look: Look) -> bool:
-        """Whether the head moved on to a greater number."""
+        """Process a sample and return whether the head advanced to a greater number."""
         last, before = self._last, self._before
         self._before = None if last is None else (last, look)
         self._last = look
@@ -81,12 +81,12 @@ class Settling:
 
     @property
     def restless(self) -> bool:
-        """Whether something was written that is not settled yet, or nothing is known."""
+        """Whether there are unsettled writes, or no settled position is known yet."""
         return self.head is None or self._last is None or self._last.number > self.head.number
 
 
 class Chunk(NamedTuple):
-    """So many rows in a row of the index."""
+    """A summary of a run of consecutive rows in the (xid, id) index."""
 
     first_xid: int
     least_number: int
@@ -94,17 +94,17 @@ class Chunk(NamedTuple):
 
 
 class Cut(NamedTuple):
-    """A page: the rows with `after < number <= last` are all of transactions in this range."""
+    """A page of rows with `after < number <= last`, and the range of transaction ids that contains them."""
 
     first_xid: int
     last_xid: int | None
-    """None: no bound."""
+    """The highest transaction id of the page, or None if there is no upper bound."""
     after: int
     last: int
 
 
 def cuts(chunks: Sequence[Chunk], after: int, last: int) -> list[Cut]:
-    """Pages of about a chunk that follow each other by number and leave nothing out."""
+    """Split a range of sequence numbers into contiguous pages of about one chunk each."""
     least_ahead = [last + 1]
     for chunk in reversed(chunks[1:]):
         least_ahead.append(min(least_ahead[-1], chunk.least_number))

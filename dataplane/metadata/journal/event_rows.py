@@ -1,7 +1,4 @@
-"""The journal event by event, for readers that turn what happened in some buckets into tasks.
-
-Must not know: what the tasks do.
-"""
+"""Reads individual journal events for consumers that turn the changes in selected buckets into tasks."""
 
 from __future__ import annotations
 
@@ -17,7 +14,7 @@ from dataplane.metadata.tasks.lease_guard import Lease
 from dataplane.metadata.tasks.task_enqueue import NewTask, enqueue
 
 EVENTS_AT_ONCE = 5000
-"""Rows looked at, whosoever they are: some megabytes at the most where all are wanted."""
+"""The number of rows scanned per page, across all buckets. If all of them match, they take a few megabytes."""
 
 EVENTS = statement(
     f"""
@@ -30,16 +27,16 @@ EVENTS = statement(
 
 class EventRows:
     def __init__(self, pool: MetadataPool, name: str) -> None:
-        """`name`: of the reader, whose place in the journal it is."""
+        """Create a reader whose journal position is stored under `name`."""
         self._pool = pool
         self._reader = JournalReader(pool, name)
 
     async def stretch(self) -> Stretch:
-        """All that is to be read. Whoever asks for configurations after this knows those of all its events."""
+        """Return the unread range. Configurations that are loaded after this call cover all of its events."""
         return await self._reader.stretch()
 
     async def is_due(self) -> bool:
-        """Whether there is anything to read, or the place has stood still for so long that looking gets expensive."""
+        """Return whether there are unread rows, or the position is so old that polling from it is expensive."""
         stretch = await self._reader.stretch()
         since, now = stretch.after.created, stretch.last.created
         is_old = since is None or now is None or now - since > SLACK
@@ -49,14 +46,15 @@ class EventRows:
         return await self._reader.first_page(stretch, limit=limit)
 
     async def events(self, page: Stretch, bucket_ids: Sequence[int]) -> list[JournalEvent]:
-        """Those of the named buckets, of one key in the order in which they happened."""
+        """Return the page's events for the given buckets. The events of each key are in chronological order."""
         parameters = {**bounds(page), "bucket_ids": Int8Array(bucket_ids)}
         return [JournalEvent(*row) for row in await self._pool.read(within(EVENTS, page), parameters)]
 
     async def move(self, lease: Lease, page: Stretch, tasks: Sequence[NewTask] = ()) -> bool:
-        """The page is done by these tasks. False where another has done it: then nothing is changed.
+        """Advance past the page and enqueue `tasks` in one transaction.
 
-        Raises `LeaseLostError`.
+        Return False and change nothing if another process has already handled the page. Raises `LeaseLostError` if the
+        lease was lost.
         """
 
         async def add(connection: Connection) -> None:

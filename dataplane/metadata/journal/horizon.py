@@ -1,11 +1,11 @@
-"""How far a reader of the journal may read, and which partitions it has to open for that.
+"""Determines how far the journal can safely be read, and which partitions a query has to open.
 
-Rows are read in the order (xid, id). A transaction that began earlier may commit later, so a reader stops below the
-oldest one that still writes to this database: the horizon. Transactions in other databases of the server do not count,
-although PostgreSQL's own snapshots wait for them too.
+Rows are read in (xid, id) order. An earlier transaction may commit later, so a reader stops below the oldest
+transaction that is still writing to this database, called the *horizon*. Transactions in the server's other databases
+are ignored, although PostgreSQL's own snapshots include them.
 
-A week's journal has some 200 partitions, and to open one costs as much as to read from it. Readers therefore say since
-when, as a constant: then the others are left out when the statement is planned. Must not know: who reads.
+A week of journal has about 200 partitions, and opening one costs as much as reading from it. Readers therefore give a
+start time as a constant, so that the planner prunes the older partitions.
 """
 
 from __future__ import annotations
@@ -16,11 +16,13 @@ from typing import Final
 from dataplane.metadata.database.tables import JOURNAL, JOURNAL_CURSOR, JOURNAL_SEQUENCE, Statement, statement
 
 SLACK: Final = timedelta(hours=1)
-"""A row that comes later in the journal may have been made earlier: by as much as a transaction may last, and as the
-server's clock was set back."""
+"""The maximum by which a row's creation time may precede that of earlier journal rows.
+
+It allows for long transactions and for the server's clock being set back.
+"""
 
 ANY_TIME: Final = "created > '-infinity'::timestamptz"
-"""Of a statement that `made_since` narrows."""
+"""The placeholder condition that `made_since` replaces with time bounds."""
 
 # The snapshot is older than the look at the processes: whatever has a lower id than both has ended, and each statement
 # after this one sees what it did. Processes tell the low half of their transaction's id only.
@@ -40,18 +42,20 @@ POSITION = statement(
     FROM {JOURNAL_CURSOR} WHERE name = %(name)s::text
     """
 )
-"""Of a reader, with the horizon. Statements that follow may read up to it."""
+"""The query for a reader's position and the horizon. Subsequent statements may read up to that horizon."""
 
 
 def epoch_of(table: str) -> str:
-    """An expression that changes with a restore, a failover and a recovery to an earlier moment: places from before
-    mean nothing then."""
+    """Return an SQL expression whose value changes after a restore, a failover or a point-in-time recovery.
+
+    Positions from an earlier epoch are invalid.
+    """
     return f"""md5(concat_ws('/', (SELECT system_identifier FROM pg_control_system()),
         (SELECT timeline_id FROM pg_control_checkpoint()), '{table}'::regclass::oid))"""
 
 
 def look_at(table: str, sequence: str) -> str:
-    """What is asked by whoever follows a table by its numbers."""
+    """Return the query that samples the server's state for a reader that follows `table` by sequence number."""
     # A snapshot ends behind the last transaction that has completed: younger ones may be running already.
     return f"""
         SELECT greatest(next, max(xid) + 1), least(next, min(xid)),
@@ -77,14 +81,14 @@ HOLDER = statement(
     ORDER BY age(backend_xid) DESC LIMIT 1
     """
 )
-"""The oldest transaction that still writes: readers wait for its end."""
+"""The query for the oldest open write transaction, which holds back the journal's readers."""
 
 
 def made_since(query: Statement, since: datetime | None, now: datetime | None, *, until_now: bool = False) -> bytes:
-    """`query` without the partitions that were over by `since`. The text changes by the hour: it can stay prepared.
+    """Return `query` with time bounds that exclude the partitions that ended before `since`.
 
-    `until_now` leaves out those that were made ahead as well. Rows are in them where the server's clock was ahead for a
-    while: only for who may miss some.
+    The text changes only once an hour, so it can stay prepared. `until_now` also excludes future partitions. These
+    contain rows if the server's clock was once ahead, so use it only if missing some rows is acceptable.
     """
     bounds = []
     if since is not None and now is not None and since <= now:  # else the clock was set back

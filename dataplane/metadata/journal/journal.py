@@ -1,6 +1,6 @@
-"""Upkeep of the journal: partitions made ahead of time; what is past the retention, or too much, is dropped whole.
+"""Creates journal partitions in advance and drops those that exceed the retention period or the size limit.
 
-Must not know who reads it. A reader that falls behind by the whole retention loses what was dropped.
+A reader that falls behind by the whole retention period loses the dropped rows.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ MAX_BYTES = 8 << 30
 MAX_EVERY_SECONDS = 3600.0
 
 REST = f"{JOURNAL}_rest"
-"""Holds what no other partition takes: the periods for which nobody made one ahead."""
+"""The default partition, which holds the rows of periods for which no partition was created in time."""
 
 NOW = statement("SELECT now()")
 
@@ -72,18 +72,18 @@ class Journal:
 
     @property
     def every_seconds(self) -> float:
-        """How often it wants to be maintained."""
+        """The interval at which `maintain` should run."""
         return min(MAX_EVERY_SECONDS, self._width.total_seconds() / 2)
 
     async def latest_number(self) -> int:
-        """How many changes there have been, about: some numbers are drawn in vain."""
+        """Return the last sequence number. It approximates the number of changes, because some numbers go unused."""
         [(number,)] = await self._pool.read(LATEST_NUMBER, {})
         return int(number)
 
     async def maintain(self, lease: Lease) -> None:
-        """Makes the next partitions, drops those that are past retention or too much. Idempotent.
+        """Create upcoming partitions, and drop those beyond the retention period or the size limit.
 
-        Raises `LeaseLostError`.
+        This is idempotent. Raises `LeaseLostError` if the lease was lost.
         """
         [(now,)] = await self._pool.fetch(NOW, {})
         for period in misfits(now, self._width, [each.period for each in await self._partitions()]):
@@ -109,7 +109,10 @@ class Journal:
         return [Partition(period, size) for period, size in found if period is not None]
 
     async def _change(self, lease: Lease, work: Callable[[Connection], Awaitable[None]], period: Period) -> None:
-        """Writers wait for it, so it waits but briefly itself, for a long transaction; then the next run does it."""
+        """Apply a partition change, or leave it to the next run if a long transaction blocks it.
+
+        The lock timeout is short, because writers queue behind the change.
+        """
         try:
             await write_under(self._pool, lease, work, what="the journal")
         except OperationAborted:
@@ -122,7 +125,7 @@ async def _alone(connection: Connection) -> None:
 
 
 async def _add(connection: Connection, period: Period) -> None:
-    """Made aside and then attached: unlike CREATE ... PARTITION OF that locks no writer out."""
+    """Create a table and attach it as a partition. Unlike CREATE ... PARTITION OF, this does not block writers."""
     name, journal = sql.Identifier(period.name), sql.Identifier(JOURNAL)
     await _alone(connection)
     cursor = await connection.execute(EXISTS, {"name": period.name})
@@ -149,7 +152,7 @@ async def _drop(connection: Connection, period: Period) -> None:
 
 
 async def _drop_if_empty(connection: Connection, period: Period) -> None:
-    """With writers locked out, so that it stays empty."""
+    """Drop a partition if it is empty. Writers are locked out during the check."""
     await _alone(connection)
     cursor = await connection.execute(EXISTS, {"name": period.name})
     if await cursor.fetchone() == (None,):

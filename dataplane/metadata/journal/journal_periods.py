@@ -1,7 +1,7 @@
-"""Which partitions the journal should have, and which have to go: by their names, the clock and two bounds. Pure.
+"""Computes which journal partitions to create and drop, from their names, the time and the configured limits.
 
-A partition holds the rows of one period and is dropped as a whole. Periods are short against the retention, so that
-what is kept beyond it is little, and long enough that there are never very many.
+A partition holds the rows of one period and is dropped as a whole. Periods are short relative to the retention, so that
+little is stored beyond it, but long enough to limit the number of partitions.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ from dataplane.metadata.database.tables import JOURNAL
 
 WIDTHS = (timedelta(minutes=1), timedelta(minutes=10), timedelta(hours=1), timedelta(days=1))
 PERIODS_KEPT = 24
-"""The retention is at least so many periods, unless it is shorter than that many minutes."""
+"""The minimum number of periods that the retention spans, unless it is shorter than that many minutes."""
 
 PERIODS_AHEAD = 24
-"""Made ahead of time: for so long nobody may come to make the next."""
+"""The number of partitions created in advance. Maintenance can be interrupted for that many periods."""
 
 _DAY = timedelta(days=1)
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -31,7 +31,7 @@ class Period(NamedTuple):
 
     @property
     def name(self) -> str:
-        """Of its partition: journal_20261120 is a day, journal_20261120_1400_60 an hour."""
+        """The partition name, such as journal_20261120 for a day or journal_20261120_1400_60 for an hour."""
         width = self.end - self.begin
         if width == _DAY:
             return f"{JOURNAL}_{self.begin:%Y%m%d}"
@@ -56,7 +56,7 @@ def width_for(retention: timedelta) -> timedelta:
 
 
 def period_named(name: str) -> Period | None:
-    """None for what is no partition of a period."""
+    """Parse a partition name. Return None if it does not name a period."""
     match = _NAME.fullmatch(name)
     if match is None:
         return None
@@ -69,10 +69,10 @@ def period_named(name: str) -> Period | None:
 
 
 def begin_of(names: Iterable[str], in_rest: datetime | None) -> datetime | None:
-    """Since when the journal has all rows, by the names of its partitions. None: it has none for any period.
+    """Return the time from which the journal is complete, or None if none of the partition names is a period.
 
-    `in_rest`: when the first row was made that lies in none of them. Where rows come before a partition for them is
-    made, the first one may begin in the future.
+    `in_rest` is the creation time of the first row in the default partition. If rows arrived before their partition was
+    created, the first partition may begin in the future.
     """
     first = min((period.begin for name in names if (period := period_named(name))), default=None)
     if first is None or in_rest is None or in_rest < first - _DAY:  # what lies between may have been dropped
@@ -81,7 +81,7 @@ def begin_of(names: Iterable[str], in_rest: datetime | None) -> datetime | None:
 
 
 def wanted_periods(now: datetime, width: timedelta, existing: Iterable[Period]) -> list[Period]:
-    """The current period and those ahead that nothing covers, not even partly."""
+    """Return the current and upcoming periods that overlap no existing partition."""
     first = now - (now - _EPOCH) % width
     periods = [Period(first + width * ahead, first + width * (ahead + 1)) for ahead in range(PERIODS_AHEAD + 1)]
     taken = list(existing)
@@ -89,7 +89,7 @@ def wanted_periods(now: datetime, width: timedelta, existing: Iterable[Period]) 
 
 
 def misfits(now: datetime, width: timedelta, existing: Iterable[Period]) -> list[Period]:
-    """Those of another width that are not over: made for another retention."""
+    """Return the current and future periods of a different width, which were created for another retention."""
     return [period for period in existing if period.width != width and period.end > now]
 
 
@@ -98,7 +98,7 @@ def expired(now: datetime, retention: timedelta, existing: Iterable[Period]) -> 
 
 
 def too_many(now: datetime, max_bytes: int, existing: Sequence[Partition]) -> list[Period]:
-    """The oldest that have to go for the rest to fit; never one that is not over."""
+    """Return the oldest periods to drop so that the rest fit in `max_bytes`. Only past periods are returned."""
     excess = sum(partition.size_bytes for partition in existing) - max_bytes
     going = []
     for partition in sorted(existing):

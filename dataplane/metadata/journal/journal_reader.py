@@ -1,8 +1,8 @@
-"""A named reader of the journal: what it may read, in pages, and its place, moved together with what came of a page.
+"""Reads the journal in pages and stores the position of each named reader in the database.
 
-Only what is below the horizon is read, so nothing that commits late is passed over. The place moves in one transaction
-with the reader's own writes and only from where the page began: nothing is forgotten or done twice, whoever else reads
-under the same name. Must not know: what readers do with the rows.
+Only rows below the horizon are read, so late commits are not skipped. The position advances in the same transaction as
+the reader's own writes, and only if it is still at the start of the page. Each row is therefore processed exactly once,
+even if several processes read under the same name.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ BEGIN = statement(
 _AFTER = f"{ANY_TIME} AND (xid, id) > (%(after_xid)s::text::xid8, %(after_id)s::bigint)"
 
 IN_PAGE: Final = f"{_AFTER} AND (xid, id) <= (%(last_xid)s::text::xid8, %(last_id)s::bigint)"
-"""The rows of a page, for a statement that is sent with `within` and the parameters of `bounds`."""
+"""The SQL condition that selects the rows of a page. Use it with `within` and the parameters from `bounds`."""
 
 LAST_OF_PAGE = statement(
     f"""
@@ -52,16 +52,16 @@ MOVE = statement(
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """In the journal: everything up to and including it is done."""
+    """A journal position. All rows up to and including it have been processed."""
 
     xid: str
     id: int
     created: datetime | None = field(compare=False)
-    """When its row was made, about. None where nobody knows."""
+    """The approximate creation time of the row at this position, or None if it is unknown."""
 
 
 class Stretch(NamedTuple):
-    """What can be read now: after one place, up to the other."""
+    """A readable range of the journal, from `after` (exclusive) to `last` (inclusive)."""
 
     after: Place
     last: Place
@@ -77,7 +77,7 @@ class JournalReader:
         self._name = name
 
     async def stretch(self) -> Stretch:
-        """All that is to be read now."""
+        """Return the range from the reader's position to the horizon."""
         found = await self._pool.read(POSITION, {"name": self._name})
         if not found:
             await self._pool.execute(BEGIN, {"name": self._name})
@@ -88,7 +88,7 @@ class JournalReader:
         return Stretch(after, after if horizon == xid else Place(horizon, 0, now))
 
     async def first_page(self, stretch: Stretch, *, limit: int) -> Stretch:
-        """The beginning of the stretch that holds so many rows, or all of it."""
+        """Return the part of the range that holds its first `limit` rows, or the whole range if it has fewer."""
         parameters = {
             "after_xid": stretch.after.xid,
             "after_id": stretch.after.id,
@@ -99,16 +99,16 @@ class JournalReader:
         return Stretch(stretch.after, Place(*found[0])) if found else stretch
 
     async def has_rows(self, stretch: Stretch) -> bool:
-        """Whether anything happened there: for readers that write nothing while nothing does."""
+        """Return whether the range contains any rows, so that an idle reader can avoid writing its position."""
         return not stretch.empty and bool(await self._pool.read(within(HAS_ROWS, stretch), bounds(stretch)))
 
     async def move(
         self, lease: Lease, page: Stretch, work: Callable[[Connection], Awaitable[None]] | None = None
     ) -> bool:
-        """Everything in the page is done by `work`, in the same transaction: keep it short, since others wait for it.
+        """Advance the position past `page` and run `work` in the same transaction.
 
-        False where the place is no longer the one that the page begins after; nothing is changed then, as where this
-        raises `LeaseLostError`.
+        `work` should be short, because other transactions wait for it. Return False if the position is no longer at the
+        start of the page. Nothing is changed in that case, or if `LeaseLostError` is raised.
         """
 
         async def change(connection: Connection) -> bool:
@@ -133,5 +133,5 @@ def bounds(page: Stretch) -> dict[str, Any]:
 
 
 def within(query: Statement, page: Stretch) -> bytes:
-    """`query` without the partitions that hold nothing of the page."""
+    """Return `query` restricted to the partitions that can contain rows of the page."""
     return made_since(query, page.after.created, page.last.created)

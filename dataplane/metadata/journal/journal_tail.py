@@ -1,7 +1,4 @@
-"""The journal for those who follow it without a place of their own in the database: watches.
-
-Must not know: who watches what.
-"""
+"""Reads the journal for watches, which have no stored position in the database."""
 
 from __future__ import annotations
 
@@ -20,9 +17,9 @@ from dataplane.metadata.tasks.kinds import JournalEvent
 
 ROWS_AT_ONCE: Final = 5_000
 SURELY_KEPT: Final = timedelta(seconds=5)
-"""Younger rows are not asked after."""
+"""The age below which rows are assumed to be retained, without checking the partitions."""
 READING_TIME: Final = timedelta(minutes=10)
-"""Which the oldest place that is offered stays good for."""
+"""The time for which the oldest position offered to a client remains valid."""
 
 _FOLLOWING = f"""
     {ANY_TIME} AND xid >= %(floor_xid)s::text::xid8
@@ -58,7 +55,7 @@ _GREATEST_XID: Final = 2**63 - 1
 
 
 async def first_kept(pool: MetadataPool) -> tuple[datetime, datetime | None]:
-    """What time it is, and since when nothing was dropped."""
+    """Return the database's current time and the time from which the journal is complete."""
     found = await pool.read(PARTITION_NAMES, {})
     now, _, in_rest = found[0]
     return now, begin_of((name for _, name, _ in found), in_rest)
@@ -71,16 +68,16 @@ class JournalTail:
         self._rows_at_once = rows_at_once
 
     async def look(self) -> tuple[Look, str]:
-        """And the epoch: places are good for one."""
+        """Return a sample of the server's state, and the epoch. Positions are valid only within one epoch."""
         [(next_xid, horizon_xid, number, now, epoch)] = await self._pool.read(LOOK, {})
         return Look(next_xid, horizon_xid, number, now), epoch
 
     async def changes(
         self, after: ChangePlace, last: int, bucket_ids: Sequence[int]
     ) -> AsyncIterator[tuple[int, list[JournalEvent]]]:
-        """The events of these buckets in order, in pages, each with the number up to which it holds all.
+        """Yield the buckets' events in ordered pages, each with the sequence number up to which it is complete.
 
-        `last` must be settled. Raises `ChangesDropped`, before anything is left out.
+        `last` must be settled. Raises `ChangesDropped` instead of skipping events that are no longer retained.
         """
         for cut in await self._cuts(after, last):
             parameters = {
@@ -102,7 +99,7 @@ class JournalTail:
         return cuts([Chunk(*row) for row in rows], after.number, last)
 
     async def kept_since(self) -> datetime:
-        """What was made later is all there, and will be for a while."""
+        """Return a time from which the journal is complete, with a margin so that it stays complete for a while."""
         now, kept_since = await self._kept()
         return min(now, kept_since + READING_TIME)
 

@@ -1,7 +1,4 @@
-"""The journal for notifications: the events of subscribed buckets, and the tasks that came of them.
-
-Must not know: who is notified of what.
-"""
+"""Reads the journal for bucket notifications and counts the delivery tasks that result from it."""
 
 from __future__ import annotations
 
@@ -32,17 +29,17 @@ class NotificationRows(EventRows):
         super().__init__(pool, NAME)
 
     async def next_transaction(self) -> str:
-        """Greater than all that have committed."""
+        """Return a transaction id that is greater than all committed ones."""
         [(xid,)] = await self._pool.read(NEXT, {})
         return str(xid)
 
     async def has_passed(self, xid: str) -> bool:
-        """Whether everything before this transaction is done."""
+        """Return whether all events of transactions before `xid` have been processed."""
         stretch = await self._reader.stretch()
         if int(stretch.after.xid) >= int(xid):
             return True
         return int(stretch.last.xid) >= int(xid) and not await self._reader.has_rows(stretch)
 
     async def unsent(self) -> dict[int, int]:
-        """How many messages wait for each webhook, dead ones too."""
+        """Return the number of undelivered messages per webhook id, including dead tasks."""
         return dict(await self._pool.read(UNSENT, {}))

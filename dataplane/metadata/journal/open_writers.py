@@ -1,7 +1,7 @@
-"""Who keeps those waiting who read changes in their order: named in the log, and its age in a metric.
+"""Reports the open transaction that holds back change readers, in the log and in a metric of its age.
 
-They read up to the oldest transaction that still writes to their database. Where one stays open, an operator's as well,
-they all stand still. Must not know: how changes are read.
+Readers cannot pass the oldest transaction that is still writing to their database. Any transaction that stays open,
+including an operator's, stalls all of them.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from dataplane.clock import SYSTEM_CLOCK, Clock
 logger = logging.getLogger(__name__)
 
 LONG_SECONDS = 10.0
-"""The node's own transactions take less, unless the database is in trouble."""
+"""The age from which a transaction is logged. The node's own transactions are shorter on a healthy database."""
 
 
 class Readers(NamedTuple):
-    """Of one database."""
+    """The change readers of one database, as they appear in the warning and the metric."""
 
     database: str
     waiting: str
@@ -42,7 +42,7 @@ class OpenWriters:
         long_seconds: float = LONG_SECONDS,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
-        """`find`: asks the database for `horizon.HOLDER`."""
+        """Create a monitor. `find` runs the `horizon.HOLDER` query and returns its rows."""
         self._find = find
         self._readers = readers
         self._long_seconds = long_seconds

@@ -1,16 +1,15 @@
-"""Continues a journal that was restored into another database server.
+"""Renumbers a journal that was restored into another database server, so that its readers can continue.
 
-The journal is read in the order of transaction ids, and each server counts its own. After `pg_restore` into a fresh
-server the rows and the readers' positions are ahead of everything that is written from now on, so quotas, usage and
-notifications would stand still until the new server has done as many transactions as the old one had. Where that is so,
-one transaction applies what usage has not counted, numbers the rows that a reader still needs by this server's
-transaction ids, removes the others and moves every reader in front of them. A reader therefore never has to know about
-servers: positions and rows always compare. A reader may get a row again, never miss one.
+The journal is read in transaction id order, and each server has its own counter. After `pg_restore` into a fresh
+server, the rows and reader positions are ahead of all new writes. Quotas, usage and notifications would stall until the
+new server had run as many transactions as the old one.
 
-Physical copies (a base backup, point-in-time recovery, a promoted standby, pg_upgrade) carry the count on, and a server
-that is ahead of the old one orders restored rows before its own: there is nothing to do then.
+In that case, one transaction applies the uncounted usage, gives the unread rows this server's transaction id, removes
+the other rows and repositions the readers. Positions and rows are therefore always comparable. A reader may receive a
+row twice, but never misses one.
 
-Must not know: what readers do with the rows.
+Nothing needs to be done for physical copies (base backup, point-in-time recovery, promoted standby, pg_upgrade), which
+preserve the counter, or on a server whose counter is already ahead of the old one.
 """
 
 from __future__ import annotations
@@ -23,8 +22,10 @@ from dataplane.metadata.database.tables import BUCKET_USAGE, JOURNAL, JOURNAL_CU
 logger = logging.getLogger(__name__)
 
 RECOUNT = "recount"
-"""A row of the cursors' table while the usage of buckets has to be counted again: `position_id` is the last bucket that
-was. See `usage_rows.py`."""
+"""The name of the cursor row that exists while bucket usage must be recounted.
+
+Its `position_id` is the last bucket that was counted. See `usage_recount.py`.
+"""
 
 COUNT_AGAIN = f"""
     INSERT INTO {JOURNAL_CURSOR} (name, position_xid, position_id) VALUES ('{RECOUNT}', '0'::xid8, 0)
@@ -95,13 +96,13 @@ MOVE_READERS = statement(
 
 
 class RestoredJournal:
-    """For the pool of a process: called with each new connection, before anybody writes by it."""
+    """Checks for a restored journal on each new connection of a pool, before the connection is used for writes."""
 
     def __init__(self) -> None:
         self._rows_seen = False
 
     async def take_over(self, connection: Connection) -> None:
-        """Does nothing where the journal is this server's own. Safe to run in several processes at once."""
+        """Renumber the journal if it came from another server. Several processes can safely run this at once."""
         if not await self._is_ahead(connection):
             self._rows_seen = True
             return

@@ -1,7 +1,7 @@
-"""Counts anew what buckets hold: after a restore, and once after the upgrade from a release that did not notice them.
+"""Recounts bucket usage after a restore, and once after upgrading from a release that did not detect restores.
 
-The difference between what is there and what is known is taken from one snapshot and added later: whatever was written
-meanwhile is in neither. Must not know: who uses the sums.
+The difference between actual and recorded usage is computed in one snapshot and added later. Concurrent writes are on
+neither side of the difference, so they do not distort it.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from dataplane.metadata.tasks.lease_guard import Lease, write_under
 logger = logging.getLogger(__name__)
 
 LONGEST_COUNT_SECONDS = 6 * 3600
-"""Of one bucket. A core counts about a million versions in a second."""
+"""The timeout for counting one bucket. One core counts about a million versions per second."""
 
 WANTED = statement(f"SELECT position_id FROM {JOURNAL_CURSOR} WHERE name = '{RECOUNT}'")
 
@@ -78,7 +78,7 @@ async def is_wanted(pool: MetadataPool) -> bool:
 
 
 async def recount(pool: MetadataPool, lease: Lease) -> None:
-    """Goes on where it was interrupted; does nothing where no restore asked for it. Raises `LeaseLostError`."""
+    """Recount all buckets if a recount is pending, resuming after an interruption. Raises `LeaseLostError`."""
     corrected = 0
     while wanted := await pool.read(WANTED, {}):
         position = {"after": wanted[0][0]}

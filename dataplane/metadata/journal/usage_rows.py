@@ -1,4 +1,4 @@
-"""Versions and bytes of each bucket, kept up from the journal: no write of an object touches a counter."""
+"""Maintains each bucket's version and byte counts from the journal, so that object writes update no counter."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ HELD = statement(
 
 @dataclass(frozen=True, slots=True)
 class BucketUsage:
-    """As of the last roll-up. Delete markers count as versions of no bytes; parts of uploads do not count."""
+    """A bucket's usage at the last roll-up. Delete markers count as empty versions. Upload parts do not count."""
 
     bucket_id: int
     versions: int
@@ -81,13 +81,13 @@ class UsageRows:
         self._reader = JournalReader(pool, NAME)
 
     async def is_due(self) -> bool:
-        """Whether `catch_up` would find anything; only reads."""
+        """Return whether `catch_up` has any work to do."""
         return await self._reader.has_rows(await self._reader.stretch()) or await is_wanted(self._pool)
 
     async def catch_up(self, lease: Lease, *, limit: int = 10_000) -> None:
-        """Adds what the journal has below the horizon, so many rows at a time; after a restore it counts anew as well.
+        """Add the unread journal rows to the totals, `limit` rows at a time, then run any pending recount.
 
-        Raises `LeaseLostError`.
+        Raises `LeaseLostError` if the lease was lost.
         """
         stretch = await self._reader.stretch()
         while await self._reader.has_rows(stretch):
@@ -99,12 +99,12 @@ class UsageRows:
         await recount(self._pool, lease)
 
     async def of(self, bucket_ids: list[int]) -> dict[int, BucketUsage]:
-        """Of those buckets that ever held something."""
+        """Return the usage of the given buckets by id. Buckets that never held anything are omitted."""
         rows = await self._pool.read(READ, {"bucket_ids": Int8Array(bucket_ids)})
         return {row[0]: BucketUsage(*row) for row in rows}
 
     async def held(self, bucket_ids: Sequence[int]) -> Held:
-        """By all of them together."""
+        """Return the buckets' combined current usage, including upload parts and changes since the last roll-up."""
         found = await self._pool.read(SINCE, {})
         held = made_since(HELD, *found[0], until_now=True) if found else HELD
         [row] = await self._pool.read(held, {"bucket_ids": Int8Array(bucket_ids)})

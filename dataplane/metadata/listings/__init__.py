@@ -1,1 +1,1 @@
-"""Listings of keys, versions and uploads by the index."""
+"""Index-based listings of keys, versions and multipart uploads."""

@@ -1,7 +1,7 @@
-"""Everything a bucket holds, row by row, for whoever checks all of it: each page is one look at the database.
+"""Pages through all rows of a bucket for full scans such as verification. Each page is one query.
 
-Pages are short because rows bring their inline bodies along: memory stays bounded however many rows there are.
-A blob whose references are counted as none counts as not there: its shards will be deleted.
+Pages are short because rows include their inline bodies, so memory use is bounded for any bucket size. A blob without
+references is treated as missing, because its shards will be deleted.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from dataplane.metadata.versions.rows import (
 from dataplane.metrics import DATABASE_LIST
 
 VERSIONS_AT_ONCE = 64
-"""Times the largest inline body (1 MiB) it is what a page may hold in memory."""
+"""The number of versions per page. Each can hold an inline body of up to 1 MiB in memory."""
 
 PARTS_AT_ONCE = 256
 UPLOADS_AT_ONCE = 64
@@ -74,7 +74,10 @@ PAGE_OF_VERSIONS = f"""
     ) page
     JOIN LATERAL (SELECT * FROM {OBJECT_VERSION} o WHERE o.id = page.id LIMIT 1) v ON true
     """
-"""The versions `v` after a place, for FROM, with `page_parameters`. Order by page.key, page.id DESC."""
+"""A FROM clause that yields the versions `v` after a position.
+
+Use it with `page_parameters`, and order by page.key, page.id DESC.
+"""
 
 VERSIONS = statement(f"SELECT {_SELECTED} FROM {PAGE_OF_VERSIONS} {_BLOB_OF_VERSION} ORDER BY page.key, page.id DESC")
 
@@ -124,7 +127,7 @@ LIVING_BLOB = statement(
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where a walk stands: every version of keys before `key` was given, and of `key` those from `below_id` on."""
+    """The position of a version scan. All earlier keys are done, as are the rows of `key` with id >= `below_id`."""
 
     key: str
     below_id: int
@@ -132,7 +135,7 @@ class Place:
 
 @dataclass(frozen=True, slots=True)
 class UploadPlace:
-    """Where a walk over uploads stands: the last one that was given."""
+    """The position of a scan over multipart uploads, which is the last upload returned."""
 
     key: str
     upload_id: str
@@ -158,7 +161,7 @@ def page_parameters(bucket_id: int, prefix: str, place: Place | None, limit: int
 
 
 class Inventory:
-    """The versions of buckets with their bodies and blobs, and uploads in progress. Parts are asked for apart."""
+    """Reads a bucket's versions with their bodies and blobs, and its open uploads. Parts are read separately."""
 
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
@@ -166,25 +169,25 @@ class Inventory:
     async def versions(
         self, bucket_id: int, *, prefix: str = "", place: Place | None = None, limit: int = VERSIONS_AT_ONCE
     ) -> list[ObjectVersion]:
-        """The versions after `place`, keys ascending, of one key the newest first; markers too. Empty at the end."""
+        """Return the versions and delete markers after `place`, by key and then newest first, or [] at the end."""
         parameters = page_parameters(bucket_id, prefix, place, limit)
         rows = await self._pool.read(VERSIONS, parameters, timed_as=DATABASE_LIST)
         return [read_version(bucket_id, row[0], row[1:]) for row in rows]
 
     async def version(self, bucket_id: int, row_id: int) -> ObjectVersion | None:
-        """What the row holds now; None where it is gone."""
+        """Return the version that a row currently holds, or None if the row was deleted."""
         rows = await self._pool.read(VERSION_OF_ROW, {"bucket_id": bucket_id, "row_id": row_id})
         return read_version(bucket_id, rows[0][0], rows[0][1:]) if rows else None
 
     async def parts(self, row_id: int, *, after_number: int = 0, limit: int = PARTS_AT_ONCE) -> list[PartRecord]:
-        """Parts of a version by number. Empty at the end, and where the version is gone."""
+        """Return a page of a version's parts in order. It is empty at the end or if the version was deleted."""
         parameters = {"row_id": row_id, "after": after_number, "limit": limit}
         return [read_part(row) for row in await self._pool.read(PARTS, parameters, timed_as=DATABASE_LIST)]
 
     async def uploads(
         self, bucket_id: int, *, prefix: str = "", place: UploadPlace | None = None, limit: int = UPLOADS_AT_ONCE
     ) -> list[OpenUpload]:
-        """The uploads in progress after `place`, keys ascending, of one key the oldest first."""
+        """Return the uploads in progress after `place`, ordered by key and then oldest first."""
         parameters = {
             "bucket_id": bucket_id,
             "key": place.key if place else "",
@@ -196,11 +199,11 @@ class Inventory:
         return [OpenUpload(*row) for row in await self._pool.read(UPLOADS, parameters, timed_as=DATABASE_LIST)]
 
     async def upload_parts(self, row_id: int, *, after_number: int = 0, limit: int = PARTS_AT_ONCE) -> list[PartRecord]:
-        """Parts that an upload has so far, by number. Empty at the end, and where the upload is over."""
+        """Return a page of an upload's parts in order. It is empty at the end or if the upload has ended."""
         parameters = {"row_id": row_id, "after": after_number, "limit": limit}
         return [read_part(row) for row in await self._pool.read(UPLOAD_PARTS, parameters, timed_as=DATABASE_LIST)]
 
     async def blob(self, blob_id: UUID) -> BlobRecord | None:
-        """The blob as it is now; None where nothing refers to it any more."""
+        """Return the current record of a blob, or None if it is no longer referenced."""
         rows = await self._pool.read(LIVING_BLOB, {"blob_id": blob_id})
         return read_blob(rows[0]) if rows else None

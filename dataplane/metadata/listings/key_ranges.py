@@ -1,6 +1,6 @@
-"""Sets of keys as half-open ranges in the order of listings, and what sets have in common. Pure.
+"""Set operations on object keys, represented as half-open ranges in listing order.
 
-A set is a tuple of ranges in their order, none touching another.
+A set is a sorted tuple of ranges that neither overlap nor touch.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, after, beyond
 
 
 class KeyRange(NamedTuple):
-    """From `start` on, before `stop`."""
+    """The keys from `start` (inclusive) to `stop` (exclusive)."""
 
     start: str
     stop: str
@@ -26,7 +26,7 @@ class KeyRange(NamedTuple):
         return cls(key, after(key))
 
     def rest(self, start: str) -> KeyRange | None:
-        """What of it is not before `start`. None: nothing."""
+        """Return the part of the range from `start` onward, or None if it is empty."""
         return KeyRange(max(self.start, start), self.stop) if start < self.stop else None
 
 
@@ -37,7 +37,7 @@ NO_KEYS: Final[Ranges] = ()
 
 
 def united(ranges: Iterable[KeyRange]) -> Ranges:
-    """Of any ranges, in any order."""
+    """Return the union of arbitrary ranges, which may be unsorted and may overlap."""
     found: list[KeyRange] = []
     for each in sorted(ranges):
         if found and each.start <= found[-1].stop:
@@ -63,7 +63,7 @@ def common(these: Ranges, those: Ranges) -> Ranges:
 
 
 def without(these: Ranges, those: Ranges) -> Ranges:
-    """What is in `these` only."""
+    """Return the keys that are in `these` but not in `those`."""
     starts = ["", *(each.stop for each in those)]
     stops = [*(each.start for each in those), BEYOND_ANY_KEY]
     gaps = (KeyRange(start, stop) for start, stop in zip(starts, stops, strict=True) if start < stop)

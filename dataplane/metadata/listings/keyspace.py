@@ -1,7 +1,7 @@
-"""Arithmetic on keys in the order that listings use: bytes of UTF-8, which is the order of code points. Pure.
+"""Computes key bounds in listing order, which is UTF-8 byte order and equals code point order.
 
-A listing walks half-open ranges `[start, stop)` of keys. PostgreSQL's text has no NUL, so the least key after `key`
-is `key` followed by U+0001.
+A listing scans half-open ranges `[start, stop)` of keys. PostgreSQL text cannot contain NUL, so the smallest key after
+`key` is `key` followed by U+0001.
 """
 
 from __future__ import annotations
@@ -11,16 +11,19 @@ _SURROGATES = range(0xD800, 0xE000)
 
 MAX_KEY_BYTES = 1024
 BEYOND_ANY_KEY = LAST_CODE_POINT * (MAX_KEY_BYTES // 4 + 1)
-"""Longer than a key may be, and of the greatest code point: added to a prefix it is greater than all keys below it."""
+"""A run of the highest code point that is longer than any key.
+
+Appended to a prefix, it sorts after all keys with that prefix.
+"""
 
 
 def after(key: str) -> str:
-    """The least key greater than `key`."""
+    """Return the smallest key that is greater than `key`."""
     return key + "\x01"
 
 
 def beyond(prefix: str) -> str | None:
-    """The least key greater than all that start with `prefix`; None where there is none (also for "")."""
+    """Return the smallest key after all keys that start with `prefix`, or None if there is none, as for ""."""
     stem = prefix.rstrip(LAST_CODE_POINT)
     if not stem:
         return None
@@ -31,12 +34,12 @@ def beyond(prefix: str) -> str | None:
 
 
 def beyond_suffix(delimiter: str) -> str:
-    """What to put in place of `delimiter` at the end of a common prefix to be beyond all keys below that prefix."""
+    """Return the replacement for a common prefix's final `delimiter` that sorts after all keys with that prefix."""
     return beyond(delimiter) or delimiter + BEYOND_ANY_KEY
 
 
 def common_prefix(key: str, prefix: str, delimiter: str) -> str | None:
-    """The part of `key` up to and including the first delimiter after `prefix`, or None."""
+    """Return the part of `key` up to and including the first delimiter after `prefix`, or None."""
     if not delimiter or not key.startswith(prefix):
         return None
     place = key.find(delimiter, len(prefix))
@@ -44,10 +47,10 @@ def common_prefix(key: str, prefix: str, delimiter: str) -> str | None:
 
 
 def start_of(prefix: str, delimiter: str, marker: str) -> str:
-    """Where a page begins that continues after `marker`, which is a key or a common prefix.
+    """Return the start key of the page that follows `marker`, which is a key or a common prefix.
 
-    Whatever is rolled up into a common prefix that sorts at or before the marker has been listed already, so a marker
-    inside a common prefix skips the whole of it.
+    A common prefix that sorts at or before the marker has already been listed, so a marker inside a common prefix skips
+    all of its keys.
     """
     if not marker or marker < prefix:
         return prefix
@@ -58,5 +61,5 @@ def start_of(prefix: str, delimiter: str, marker: str) -> str:
 
 
 def before_nul(marker: str) -> str:
-    """A marker that sorts the same among keys, none of which has a NUL."""
+    """Truncate a marker at its first NUL. Keys contain no NUL, so the same keys follow it."""
     return marker.partition("\0")[0]

@@ -1,4 +1,4 @@
-"""Listing the current objects of a bucket: a keyset scan, or with a delimiter a skip scan over the same index."""
+"""Lists a bucket's current objects with a keyset scan, or with a skip scan if there is a delimiter."""
 
 from __future__ import annotations
 

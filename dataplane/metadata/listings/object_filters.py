@@ -1,6 +1,6 @@
-"""Filters of searches as conditions in SQL on the rows of `object_version`; `object_fields` says what names mean.
+"""Translates search filters to SQL conditions on `object_version`. `object_fields` defines the field names.
 
-Every value and every name of a tag is a parameter. Must not know: which rows are looked at, who asks.
+All values and tag names are passed as query parameters.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _TEXTS: Final[Mapping[str, str]] = {
     "storage_class": f"coalesce(storage_class, '{STANDARD}')",
 }
 _OPEN_METADATA: Final = "CASE WHEN seal IS NULL OR seal->>'kind' <> 'customer' THEN user_metadata END"
-"""Nobody is told the metadata of an object without the customer's key, which no search has."""
+"""The SQL for searchable user metadata. It excludes SSE-C objects, whose metadata requires the customer's key."""
 _NUMBER: Final = r"^[+-]?[0-9]{1,30}([.][0-9]{1,30})?$"
 _DAY: Final = re.compile("[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _TIMESTAMP: Final = "^[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9]{2}:?[0-9]{2}"
@@ -38,7 +38,10 @@ _COMPARISONS: Final[Mapping[Operator, str]] = {
 
 
 class FilterSql:
-    """`condition` for WHERE, with its `parameters`; never NULL where it stands alone. Raises `InvalidArgument`."""
+    """A filter compiled to a WHERE `condition` and its `parameters`.
+
+    The condition never evaluates to NULL. The constructor raises `InvalidArgument` for an invalid filter.
+    """
 
     def __init__(self, wanted: Filter) -> None:
         self.parameters: dict[str, Any] = {}
@@ -74,7 +77,10 @@ class FilterSql:
     def _ordered(
         self, condition: Condition, column: str, kind: str, read: Callable[[Condition, Scalar], tuple[Any, Any]]
     ) -> str:
-        """`read` returns the least and the greatest value that an operand stands for, such as the ends of a day."""
+        """Return the SQL for a condition on a numeric or time column.
+
+        `read` returns the lowest and highest value that an operand stands for, such as the start and end of a day.
+        """
         operator = condition.operator
         if operator is Operator.EXISTS:
             return str(condition.values[0]).lower()
@@ -148,7 +154,7 @@ def _is_day(value: Scalar) -> bool:
 
 
 def _day_of(column: str) -> str:
-    """Return SQL for the date of a value that is a timestamp, as it is written there, and for any other value as is."""
+    """Return SQL that truncates timestamp text to its date, ignoring the zone, and leaves other text unchanged."""
     return f"CASE WHEN {column} ~ '{_TIMESTAMP}' THEN left({column}, 10) ELSE {column} END"
 
 

@@ -1,4 +1,4 @@
-"""Sets of keys as conditions of SQL statements."""
+"""Expresses sets of key ranges as SQL conditions."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ IN_RANGES: Final = """
         SELECT FROM unnest(%(starts)s::text[], %(stops)s::text[]) AS r (start, stop) WHERE key >= start AND key < stop
     )
     """
-"""Whether a column `key` is in one of them. The parameters are those of `range_parameters`."""
+"""The SQL condition that the column `key` is in one of the ranges given by `range_parameters`."""
 
 
 def range_parameters(ranges: Ranges) -> dict[str, Any]:

@@ -1,7 +1,7 @@
-"""The SQL of listings with a delimiter: a recursion that jumps from entry to entry over an index on the key.
+"""Builds the SQL for all listings with a delimiter, as a recursive skip scan over an index on the key.
 
-Each entry, a row or a common prefix, costs one or two index probes whatever lies below it, and a whole page is one
-statement. Every listing that rolls up keys is built here. Must not know which relation it walks.
+Each entry, a row or a common prefix, costs one or two index probes, regardless of how many keys it covers. A whole page
+is one statement.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, beyond, beyond_
 
 
 def first_from(start: str, *, listed: str, relation: str, condition: str, order: str = "key") -> str:
-    """The first row whose key is `start` or greater."""
+    """Return the query for the first row whose key is `start` or greater."""
     return f"""
         SELECT {listed} FROM {relation}
         WHERE {condition} AND key >= {start} AND key < %(stop)s::text
@@ -22,7 +22,7 @@ def first_from(start: str, *, listed: str, relation: str, condition: str, order:
 
 
 def _entry(row: str, listed: str) -> str:
-    """`row` with `rolled`, the length of its common prefix (0: none), and `next`, where the entry after it begins."""
+    """Extend the query `row` with `rolled`, its common prefix's length or 0, and `next`, the next start key."""
     return f"""
         SELECT {listed}, rolled,
             CASE WHEN rolled > 0
@@ -39,9 +39,10 @@ def _entry(row: str, listed: str) -> str:
 
 
 def walk_entries(*, listed: str, relation: str, condition: str, order: str = "key", sibling: str = "") -> str:
-    """All entries of a page in order: `listed` and `rolled`.
+    """Return the query for the entries of a page in order, with the columns `listed` and `rolled`.
 
-    `sibling` finds the next row of the same key as the row `walk`, for relations that have several of a key.
+    For relations with several rows per key, `sibling` is the query for the next row with the same key as the row
+    `walk`.
     """
 
     def from_start(start: str) -> str:
@@ -70,7 +71,7 @@ def walk_entries(*, listed: str, relation: str, condition: str, order: str = "ke
 
 
 def walk_parameters(prefix: str, delimiter: str, marker: str) -> dict[str, Any]:
-    """For `walk_entries` and `first_from`; `marker` is the key or common prefix to continue after."""
+    """Return the parameters of `walk_entries` and `first_from` for the page after the key or prefix `marker`."""
     return {
         "start": start_of(prefix, delimiter, marker),
         "stop": beyond(prefix) or BEYOND_ANY_KEY,

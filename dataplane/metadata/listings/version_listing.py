@@ -1,7 +1,8 @@
-"""Listing all versions of a bucket's keys: keys ascending, within a key the newest first.
+"""Lists all versions in a bucket, ordered by key and then newest first.
 
-A key's newest version is the current one, so the current rows and the others are two streams ordered alike: without a
-delimiter both are scanned and merged; with one, a skip scan walks the current rows and looks for siblings of each.
+A key's newest version is the current one, so current and noncurrent rows form two streams in the same order. Without a
+delimiter, both are scanned and merged. With one, a skip scan visits the current rows and looks up the older versions of
+each.
 """
 
 from __future__ import annotations
@@ -112,7 +113,7 @@ async def list_versions(
     after_version_id: str | None,
     limit: int,
 ) -> VersionPage:
-    """Raises InvalidArgument for a version marker that no version can have had."""
+    """Return a page of versions and common prefixes. Raises `InvalidArgument` for a malformed version marker."""
     if limit <= 0 or "\0" in prefix:
         return VersionPage((), (), None, None)
     if "\0" in delimiter:
@@ -131,10 +132,11 @@ async def list_versions(
 
 
 async def _position(reads: Reads, bucket: BucketRecord, key: str, version_id: str) -> dict[str, Any]:
-    """Bounds of the versions that come after the marker in `key`.
+    """Return the query bounds for the versions of `key` that follow the version marker.
 
-    The marker's version may be gone: who empties a bucket page by page deletes it before the next page. Its id tells
-    when it was made. The null version's and a foreign id do not: what is left of the key is listed from its start then.
+    The marker's version may no longer exist, for example if a client empties a bucket page by page. The creation time
+    encoded in its id is then used. The null version and foreign ids encode no time, so all remaining versions of the
+    key are listed.
     """
     found = await reads.read(
         MARKER_ROW, {"bucket_id": bucket.id, "key": key, "version_id": version_id}, timed_as=DATABASE_LIST

@@ -1,4 +1,4 @@
-"""The regional schema, one file a subject. Rows are written by the SQL of `dataplane.metadata` only."""
+"""The models of the regional database. Their rows are written only by the SQL in `dataplane.metadata`."""
 
 from __future__ import annotations
 

@@ -8,10 +8,10 @@ from dataplane.metadata.models.fields import ClockTimestamp
 
 
 class AccessLogRow(models.Model):
-    """What one process logged of one bucket's requests within a fraction of a second.
+    """The access log lines that one process collected for one bucket within a fraction of a second.
 
-    Rows with the same target and the same parts of a key become one object; then they are deleted. `taken` is when
-    somebody began to deliver them: whoever died over it is followed by another.
+    Rows with the same target and key components are combined into one object and then deleted. `taken` is the time at
+    which a process claimed the row. If that process dies, another one takes over.
     """
 
     id = models.BigAutoField(primary_key=True)
@@ -22,7 +22,7 @@ class AccessLogRow(models.Model):
     prefix = models.TextField()
     folders = models.TextField()
     day = models.TextField()
-    """Parts of the object's key; see `s3gateway.shapes.rules.logging_rule`."""
+    """The date component of the log object's key. See `s3gateway.shapes.rules.logging_rule` for all components."""
     source_bucket = models.TextField()
     source_owner = models.TextField()
     lines = models.TextField()

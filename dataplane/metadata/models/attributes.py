@@ -1,4 +1,4 @@
-"""The columns that an upload announces and a version keeps. Absent is NULL, not empty: rows stay small."""
+"""The attribute columns shared by multipart uploads and versions. Absent values are NULL, to keep rows small."""
 
 from __future__ import annotations
 
@@ -10,26 +10,27 @@ class AttributeColumns(models.Model):
     legal_hold = models.BooleanField(null=True)
     content_type = models.TextField(null=True)
     headers = models.JSONField(null=True)
-    """The other content headers by their name in `ObjectHeaders`."""
+    """The content headers other than Content-Type, keyed by their field name in `ObjectHeaders`."""
     user_metadata = models.JSONField(null=True)
     tags = models.JSONField(null=True)
     storage_class = models.TextField(null=True)
-    """NULL is STANDARD."""
+    """The storage class. NULL means STANDARD."""
     owner = models.TextField(null=True)
     lock_mode = models.TextField(null=True)
     acl = models.TextField(null=True)
-    """NULL: the owner's alone."""
+    """The access control list. NULL means that only the owner has access."""
     seal = models.JSONField(null=True)
-    """`dataplane.contracts.ObjectSeal` without what is never stored; see `dataplane.metadata.versions.seal_column`."""
+    """The stored fields of `dataplane.contracts.ObjectSeal`. See `dataplane.metadata.versions.seal_column`."""
 
     class Meta:
         abstract = True
 
 
 class ChecksumColumns(models.Model):
-    """An additional checksum; all three NULL where there is none. `checksum_type` NULL is FULL_OBJECT.
+    """The columns of an additional checksum. All three are NULL if there is none.
 
-    `checksum_value` alone is NULL where only the parts' checksums can tell it, with the key that hides them.
+    A NULL `checksum_type` means FULL_OBJECT. `checksum_value` alone is NULL if it must be derived from the parts'
+    checksums, which requires the key that encrypts them.
     """
 
     checksum_algorithm = models.TextField(null=True)

@@ -1,4 +1,4 @@
-"""Blobs: immutable runs of bytes in shards, shared by the versions and parts that refer to them."""
+"""The model of blobs: immutable byte sequences that are stored in shards and shared by versions and parts."""
 
 from __future__ import annotations
 
@@ -9,8 +9,12 @@ from dataplane.metadata.models.fields import ClockTimestamp, SmallIntegerArrayFi
 
 
 class BlobRow(models.Model):
-    """`refs` counts rows of object_version, version_part and upload_part. At 0 the blob is dying: a DeleteObject task
-    removes its shards, then the row; nothing can refer to it again. `stores[i]` is the store number of shard i."""
+    """The location, erasure coding and reference count of a blob.
+
+    `refs` counts the rows of object_version, version_part and upload_part that refer to it. Once it reaches 0, the blob
+    cannot be referenced again, and a DeleteObject task removes its shards and then the row. `stores[i]` is the store
+    number of shard i.
+    """
 
     id = models.UUIDField(primary_key=True)
     size = models.BigIntegerField()
@@ -23,13 +27,19 @@ class BlobRow(models.Model):
     encryption_key_id = models.TextField(null=True)
     wrapped_key = models.BinaryField(null=True)
     content_hash = models.BinaryField(null=True)
-    """BLAKE3 of the plain bytes."""
+    """The BLAKE3 hash of the plaintext."""
     coded_as = models.UUIDField(null=True)
-    """The id in the names of the shard files, where it is not the row's: the blob was coded anew, or this row only
-    keeps what it had before until a DeleteObject task removes that. No two rows name the same files."""
+    """The id in the shard file names, if it differs from the row's id.
+
+    It is set on a re-encoded blob, and on the row that tracks its old shards until a DeleteObject task removes them. No
+    two rows refer to the same files.
+    """
 
     wanted_profile = models.TextField(null=True)
-    """What the bucket asks for, as `4+2`; NULL: what the ladder says. Of buckets that share a blob, the last one's."""
+    """The erasure coding profile that the bucket requests, such as `4+2`.
+
+    NULL selects the default from the profile ladder. If several buckets share the blob, the last one to set it wins.
+    """
 
     class Meta:
         db_table = "blob"

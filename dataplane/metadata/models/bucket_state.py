@@ -1,4 +1,4 @@
-"""What the regional database holds of a bucket: the part no cache may get wrong."""
+"""The models of regional bucket state, which must never be read from a stale cache."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ from dataplane.metadata.models.fields import ClockTimestamp
 
 
 class BucketStateRow(models.Model):
-    """Locked FOR KEY SHARE by every statement that commits, FOR UPDATE by what changes it.
+    """The versioning, Object Lock and deletion state of a bucket.
 
-    A retired bucket keeps its row (`deleted`) for ever: ids are not used again, and a late writer finds the reason.
+    Every object commit locks the row FOR KEY SHARE, and state changes lock it FOR UPDATE. A deleted bucket's row
+    remains permanently with `deleted` set. Ids are not reused, and a late writer finds that the bucket is gone.
     """
 
     bucket_id = models.BigIntegerField(primary_key=True)
@@ -20,7 +21,7 @@ class BucketStateRow(models.Model):
     versioning = models.SmallIntegerField(db_default=int(Versioning.UNVERSIONED))
     object_lock = models.BooleanField(db_default=False)
     default_lock_mode = models.TextField(null=True)
-    """With days or years: the retention of new versions that name none. NULL where there is no default."""
+    """The mode of the default retention for new versions that specify none, or NULL if there is no default."""
     default_lock_days = models.IntegerField(null=True)
     default_lock_years = models.IntegerField(null=True)
     deleted = models.BooleanField(db_default=False)
@@ -30,7 +31,7 @@ class BucketStateRow(models.Model):
 
 
 class BucketUsageRow(models.Model):
-    """Versions and bytes of a bucket as of the journal position in `journal_cursor` named `usage`."""
+    """The version and byte counts of a bucket, as of the `usage` position in `journal_cursor`."""
 
     bucket_id = models.BigIntegerField(primary_key=True)
     versions = models.BigIntegerField(db_default=0)

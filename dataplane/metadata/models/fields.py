@@ -1,4 +1,4 @@
-"""Field types and database functions that Django has no name for. PostgreSQL only."""
+"""PostgreSQL field types and functions that Django does not provide."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from django.db import models
 
 
 class ClockTimestamp(models.Func):
-    """`clock_timestamp()`: the database's clock at the moment of the row, not of the transaction."""
+    """The `clock_timestamp()` function, which returns the actual time instead of the transaction's start time."""
 
     function = "clock_timestamp"
     template = "%(function)s()"
@@ -16,7 +16,7 @@ class ClockTimestamp(models.Func):
 
 
 class CurrentTransaction(models.Func):
-    """`pg_current_xact_id()`: the 64-bit id of the writing transaction; never wraps."""
+    """The `pg_current_xact_id()` function, which returns the 64-bit transaction id. It never wraps around."""
 
     function = "pg_current_xact_id"
     template = "%(function)s()"
@@ -30,7 +30,7 @@ class TransactionIdField(models.Field):  # type: ignore[type-arg]
 
 
 class SmallIntegerArrayField(models.Field):  # type: ignore[type-arg]
-    """A `smallint[]` column; a list of int in Python. (Django's own ArrayField wants `django.contrib.postgres`.)"""
+    """A `smallint[]` column, read as a list of int. Django's ArrayField would require `django.contrib.postgres`."""
 
     def db_type(self, connection: Any) -> str:
         return "smallint[]"
@@ -44,7 +44,7 @@ class RealArrayField(models.Field):  # type: ignore[type-arg]
 
 
 class KeyField(models.TextField):  # type: ignore[type-arg]
-    """Text that is ordered by the bytes of its UTF-8, as S3 lists keys, whatever the database's locale."""
+    """A text column that sorts by UTF-8 bytes, as S3 lists keys, regardless of the database's locale."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         kwargs["db_collation"] = "C"
@@ -64,7 +64,7 @@ class TextVectorField(models.Field):  # type: ignore[type-arg]
 
 
 class KeyArrayField(models.Field):  # type: ignore[type-arg]
-    """A `text[]` column whose texts are ordered as those of a `KeyField`."""
+    """A `text[]` column whose elements sort like a `KeyField`."""
 
     def db_type(self, connection: Any) -> str:
         return 'text[] COLLATE "C"'

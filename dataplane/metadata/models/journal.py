@@ -8,11 +8,12 @@ from dataplane.metadata.models.fields import ClockTimestamp, CurrentTransaction,
 
 
 class JournalRow(models.Model):
-    """Read in the order (xid, id), below the horizon (`horizon.py`): then no late commit is skipped.
+    """One change to an object.
 
-    Within a key `id` only grows (it is taken under the row's lock), so the last event of a key is the one with the
-    greatest id even where two writers' transactions were numbered the other way round.
-    The table is partitioned by `created`; `id` is unique by its sequence, no index enforces it.
+    Rows are read in (xid, id) order and only below the horizon (see `horizon.py`), so that no late commit is skipped.
+    `id` is allocated under the object row's lock, so a key's last event has the greatest id even if the transaction ids
+    are in the opposite order. The table is partitioned by `created`. `id` is unique because it comes from a sequence,
+    but no index enforces that.
     """
 
     id = models.BigIntegerField(primary_key=True)
@@ -21,10 +22,10 @@ class JournalRow(models.Model):
     bucket_id = models.BigIntegerField()
     size = models.BigIntegerField()
     bytes_delta = models.BigIntegerField()
-    """By how much the stored bytes of the bucket grew."""
+    """The change in the bucket's stored bytes."""
     versions_delta = models.SmallIntegerField()
     kind = models.SmallIntegerField()
-    """A `JournalKind`."""
+    """The type of the change, as a `JournalKind` value."""
     key = KeyField()
     version_id = models.TextField()
     etag = models.TextField()
@@ -35,13 +36,13 @@ class JournalRow(models.Model):
 
 
 class JournalCursorRow(models.Model):
-    """How far a named reader of the journal has come: everything up to and including that position is done."""
+    """The position of a named journal reader. All rows up to and including it have been processed."""
 
     name = models.TextField(primary_key=True)
     position_xid = TransactionIdField()
     position_id = models.BigIntegerField()
     position_created = models.DateTimeField(null=True)
-    """When the row at the position was made. What follows is not much older: other partitions need not be read."""
+    """The creation time of the row at the position. Later rows are not much older, so old partitions are skipped."""
     updated = models.DateTimeField(db_default=ClockTimestamp())
 
     class Meta:

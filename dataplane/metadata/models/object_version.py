@@ -1,4 +1,4 @@
-"""Versions of objects, and the parts of those that were uploaded in parts."""
+"""The models of object versions and of the parts of multipart objects."""
 
 from __future__ import annotations
 
@@ -10,14 +10,17 @@ from dataplane.metadata.models.fields import ClockTimestamp, KeyField
 
 
 class ObjectVersionRow(AttributeColumns, ChecksumColumns):
-    """One version of a key. At most one of `body`, `blob_id` and rows of `version_part` holds its bytes.
+    """One version of a key. Its data is in at most one of `body`, `blob_id` and rows of `version_part`.
 
-    Invariants: a key that has rows has exactly one that `is_current`, and it is the newest. `id` orders the versions of
-    a key; so does `created` (a writer raises it above its predecessor's where the clock did not). `version_id` is ""
-    for the null version, of which a key has at most one. In a bucket that never had versioning every row is a current
-    null version and is overwritten in place; that must change no indexed column, or every overwrite pays for indexes.
+    Exactly one row of each key has `is_current` set, and it is the newest. Both `id` and `created` order the versions
+    of a key: a writer raises `created` above its predecessor's if the clock has not advanced. `version_id` is "" for
+    the null version, of which a key has at most one.
 
-    `released_*` are scratch: an upsert copies there what it replaced, so that RETURNING can tell before PostgreSQL 18.
+    In a bucket that never had versioning, every row is a current null version and is overwritten in place. An overwrite
+    must not change an indexed column, or it would have to update the indexes.
+
+    The `released_*` columns are scratch space. An upsert copies the replaced values there, because RETURNING cannot
+    return old values before PostgreSQL 18.
     """
 
     id = models.BigAutoField(primary_key=True)
@@ -25,7 +28,7 @@ class ObjectVersionRow(AttributeColumns, ChecksumColumns):
     size = models.BigIntegerField(db_default=0)
     created = models.DateTimeField(db_default=ClockTimestamp())
     change = models.BigIntegerField()
-    """Id of the journal row of the last change; taken under the row's lock, so it only grows within a key."""
+    """The journal id of the last change. It is allocated under the row's lock, so it only increases within a key."""
     released_size = models.BigIntegerField(null=True)
     blob_id = models.UUIDField(null=True)
     released_blob_id = models.UUIDField(null=True)
@@ -36,14 +39,14 @@ class ObjectVersionRow(AttributeColumns, ChecksumColumns):
     version_id = KeyField(db_default="")
     etag = models.TextField(db_default="")
     encryption_key_id = models.TextField(null=True)
-    """Of the inline body; a blob has its own."""
+    """The id of the encryption key for the inline body. A blob stores its own."""
     wrapped_key = models.BinaryField(null=True)
     body = models.BinaryField(null=True)
     restored_until = models.DateTimeField(null=True)
     replication = models.TextField(null=True)
-    """A `ReplicationStatus`. NULL where no rule was about it, or it waits."""
+    """The `ReplicationStatus`, or NULL if no rule applied to the version or it awaits its first replication."""
     replication_state = models.JSONField(null=True)
-    """Which replicas the version has and why it failed: see `dataplane.lifecycle.replica_state`."""
+    """The version's replicas and the reason for a replication failure. See `dataplane.lifecycle.replica_state`."""
 
     class Meta:
         db_table = "object_version"

@@ -1,4 +1,4 @@
-"""Tokens of puts that happened: who sends one again gets the answer of the first time."""
+"""Idempotency tokens of completed puts. A request that repeats a token receives the original response."""
 
 from __future__ import annotations
 
@@ -8,21 +8,21 @@ from dataplane.metadata.models.fields import ClockTimestamp
 
 
 class PutTokenRow(models.Model):
-    """Written by the transaction that puts. Old ones go with later ones."""
+    """An idempotency token and its result, written in the put's transaction. Later puts delete old tokens."""
 
     pk = models.CompositePrimaryKey("bucket_id", "token")
     bucket_id = models.BigIntegerField()
     created = models.DateTimeField(db_default=ClockTimestamp())
     written = models.DateTimeField()
-    """When the version was, as its row says."""
+    """The creation time of the version that the put wrote."""
     size = models.BigIntegerField()
     token = models.TextField()
     version_id = models.TextField(null=True)
     etag = models.TextField()
     key = models.TextField(null=True)
-    """Not known of puts by nodes of older versions."""
+    """The object key, or NULL if a node of an older release handled the put."""
     request = models.BinaryField()
-    """Digest of what was asked for with it."""
+    """A digest of the request that used the token."""
 
     class Meta:
         db_table = "put_token"

@@ -1,4 +1,4 @@
-"""Task queue and leases, as abstract rows: `metadata` has them for a region's work, `control` for global work."""
+"""The task queue and lease models. `metadata` uses them for regional work, and `control` for global work."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ from dataplane.metadata.models.fields import ClockTimestamp
 
 
 class AbstractTaskRow(models.Model):
-    """One piece of work. A finished task has no row.
+    """A queued background task. The row is deleted when the task finishes.
 
-    `due` is when it may be claimed; a claim moves it to the end of the claimer's lease, so that the work of a dead
-    claimer comes back by itself. `attempts` counts claims, never falls, and is the fencing token of the one that runs;
-    those that `forgiven` counts are not held against the task any more. A `key` makes the task the only living one of
-    its kind and key: who enqueues it again changes that row and adds to `changed`, so that a run that had looked
-    before is followed by another one.
+    `due` is the time from which it can be claimed. A claim moves `due` to the end of the worker's lease, so the task
+    becomes available again if the worker dies. `attempts` counts claims, never decreases, and is the fencing token of
+    the current run. `forgiven` is the number of attempts that no longer count toward the retry limit.
+
+    Only one live task can exist per kind and `key`. Enqueuing it again updates the row and increments `changed`, so
+    that a run already in progress is followed by another.
     """
 
     id = models.BigAutoField(primary_key=True)
@@ -31,7 +32,7 @@ class AbstractTaskRow(models.Model):
     changed = models.IntegerField(db_default=0)
     forgiven = models.IntegerField(db_default=0)
     priority = models.SmallIntegerField(db_default=0)
-    """Lower comes first within a kind; few different ones, every claim asks for each."""
+    """The priority within a kind, lowest first. Use few distinct values, because every claim probes each one."""
 
     class Meta:
         abstract = True
@@ -51,14 +52,14 @@ class AbstractTaskRow(models.Model):
 
 
 class AbstractLeaseRow(models.Model):
-    """Who is responsible for `name`. `token` only grows; every write under the lease carries it."""
+    """A lease on the responsibility `name`. The fencing `token` only increases, and every write carries it."""
 
     name = models.TextField(primary_key=True)
     holder = models.TextField()
     token = models.BigIntegerField()
     expires = models.DateTimeField()
     cursor = models.JSONField(null=True)
-    """Where the holder's work stands, for the next one."""
+    """The holder's saved progress, from which the next holder resumes."""
 
     class Meta:
         abstract = True

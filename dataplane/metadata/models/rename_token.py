@@ -1,4 +1,4 @@
-"""Tokens of renames that happened: who sends one again is answered without a second one."""
+"""Idempotency tokens of completed renames. A request that repeats a token succeeds without renaming again."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from dataplane.metadata.models.fields import ClockTimestamp
 
 
 class RenameTokenRow(models.Model):
-    """Written by the transaction that renames. Old ones go with later renames."""
+    """An idempotency token, written in the rename's transaction. Later renames delete old tokens."""
 
     pk = models.CompositePrimaryKey("bucket_id", "token")
     bucket_id = models.BigIntegerField()
     created = models.DateTimeField(db_default=ClockTimestamp())
     token = models.TextField()
     request = models.BinaryField()
-    """Digest of what was asked for with it."""
+    """A digest of the request that used the token."""
 
     class Meta:
         db_table = "rename_token"

@@ -1,4 +1,4 @@
-"""What the charts of the console are drawn from."""
+"""The model of the time series behind the console's charts."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from dataplane.metadata.models.fields import RealArrayField
 
 
 class StatisticsRow(models.Model):
-    """Requests to one subject that ended in `minutes` from `starts` on, and what it held at their end.
+    """A subject's requests that ended in the `minutes` after `starts`, and its storage use at the end of that time.
 
-    A subject is `region`, `node/ID`, `tenant/ID` or `bucket/ID`. Old rows are joined into longer ones; each request is
-    in one row of a subject only. What was not measured in that time is NULL.
+    A subject is `region`, `node/ID`, `tenant/ID` or `bucket/ID`. Old rows are merged into longer intervals, and each
+    request is counted in only one row per subject. Values that were not measured in the interval are NULL.
     """
 
     pk = models.CompositePrimaryKey("subject", "starts", "minutes")
@@ -22,15 +22,15 @@ class StatisticsRow(models.Model):
     received_bytes = models.BigIntegerField(db_default=0)
     sent_bytes = models.BigIntegerField(db_default=0)
     stored_bytes = models.BigIntegerField(null=True)
-    """In objects, as their users see them."""
+    """The logical size of the objects, as users see it."""
     stored_versions = models.BigIntegerField(null=True)
     used_bytes = models.BigIntegerField(null=True)
-    """On drives, by whatever."""
+    """The space used on the drives, by any kind of data."""
     capacity_bytes = models.BigIntegerField(null=True)
     minutes = models.SmallIntegerField()
     subject = models.TextField(db_collation="C")
     latencies = RealArrayField(null=True)
-    """Requests by class of `dataplane.traffic.LATENCY_SECONDS`, without the zeros at the end; NULL without any."""
+    """The request counts per bin of `dataplane.traffic.LATENCY_SECONDS` without trailing zeros, or NULL if none."""
 
     class Meta:
         db_table = "statistics"

@@ -1,4 +1,4 @@
-"""Live requests on their way from the workers that served them to those who watch, and log lines of all nodes."""
+"""The models that carry live request traces from workers to watchers, and the log lines of all nodes."""
 
 from __future__ import annotations
 
@@ -8,26 +8,26 @@ from dataplane.metadata.models.fields import ClockTimestamp
 
 
 class TraceWatcherRow(models.Model):
-    """Somebody who watches requests until `until`, which each question for more moves on."""
+    """A client that is watching live requests. Each poll extends its expiry time, `until`."""
 
     id = models.BigAutoField(primary_key=True)
     until = models.DateTimeField(db_index=True)
     wanted = models.JSONField()
-    """The fields of `dataplane.usage.trace.Wanted`."""
+    """The watcher's filter, as the fields of `dataplane.usage.trace.Wanted`."""
 
     class Meta:
         db_table = "trace_watcher"
 
 
 class TracedRow(models.Model):
-    """Requests that a worker served within half a second, for one watcher; deleted after half a minute."""
+    """The requests that a worker traced for one watcher in half a second. Rows are deleted after 30 seconds."""
 
     id = models.BigAutoField(primary_key=True)
     watcher_id = models.BigIntegerField()
     created = models.DateTimeField(db_default=ClockTimestamp(), db_index=True)
     node = models.TextField()
     left_out = models.IntegerField()
-    """Further ones that were too many."""
+    """The number of additional requests that were dropped because there were too many."""
     lines = models.JSONField()
 
     class Meta:
@@ -36,14 +36,14 @@ class TracedRow(models.Model):
 
 
 class LogLineRow(models.Model):
-    """What a process of a node logged; the newest of each node are kept for some days."""
+    """A log line from a node's process. The newest lines of each node are retained for several days."""
 
     id = models.BigAutoField(primary_key=True)
     at = models.DateTimeField(db_index=True)
     node = models.TextField()
     process = models.TextField()
     level = models.SmallIntegerField()
-    """As in Python's logging: 20 is info, 30 warning, 40 error."""
+    """The Python logging level: 20 is info, 30 is warning and 40 is error."""
     message = models.TextField()
     fields = models.JSONField()
 

@@ -1,4 +1,4 @@
-"""Multipart uploads in progress, their parts, and for a while what the finished ones became."""
+"""The models of multipart uploads and their parts, including the results of recently completed uploads."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from dataplane.metadata.models.fields import ClockTimestamp, KeyField
 
 
 class UploadRow(AttributeColumns):
-    """`completed` is set together with the result when the upload became a version: a repeated completion reads it."""
+    """A multipart upload. Completion sets `completed` and stores the result, which a repeated request returns."""
 
     id = models.BigAutoField(primary_key=True)
     bucket_id = models.BigIntegerField()
@@ -18,11 +18,11 @@ class UploadRow(AttributeColumns):
     completed = models.DateTimeField(null=True)
     key = KeyField()
     upload_id = KeyField()
-    """Begins with the time of creation, so its order is the order of uploads of one key."""
+    """The upload id. It starts with the creation time, so the uploads of a key sort chronologically."""
     checksum_algorithm = models.TextField(null=True)
     checksum_type = models.TextField(null=True)
     result_version_id = models.TextField(null=True)
-    """NULL also where the bucket never had versioning."""
+    """The id of the resulting version. It is NULL before completion, and if the bucket never had versioning."""
     result_etag = models.TextField(null=True)
 
     class Meta:

@@ -1,4 +1,4 @@
-"""Leases that users' own programs take, by name within a bucket."""
+"""The model of the named leases that client applications acquire within a bucket."""
 
 from __future__ import annotations
 
@@ -8,8 +8,11 @@ from dataplane.metadata.models.fields import KeyField
 
 
 class UserLeaseRow(models.Model):
-    """Who holds `name`. `token` grows from one holder to the next, also after the row has been deleted: it is at least
-    the time of its acquisition in microseconds."""
+    """A lease held by a client application.
+
+    `token` increases from one holder to the next, even after the row was deleted, because it is at least the
+    acquisition time in microseconds.
+    """
 
     pk = models.CompositePrimaryKey("bucket_id", "name")
     bucket_id = models.BigIntegerField()
@@ -19,7 +22,7 @@ class UserLeaseRow(models.Model):
     name = KeyField()
     owner = models.TextField()
     attempt = models.TextField()
-    """Chosen by the client for one acquisition, which it may repeat."""
+    """The client-chosen id of an acquisition, which makes it safe to retry."""
 
     class Meta:
         db_table = "user_lease"

@@ -1,1 +1,1 @@
-"""Rows of blobs for repair and re-encoding."""
+"""Database queries for repair, re-encoding, backup and replication."""

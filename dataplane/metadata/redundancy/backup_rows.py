@@ -1,9 +1,7 @@
-"""What a backup needs of the rows of blobs: that none of its instant is removed before it was copied, and where the
-shards are now.
+"""Protects the blobs of a running backup from deletion and looks up their current shard locations.
 
-The hold is the lease of the backup: while it is renewed, blobs older than the backup's instant stay, also without
-references. A backup that dies holds nothing any more within the time of a lease.
-Must not know: shards, files.
+The backup's lease acts as the hold. While it is renewed, blobs older than the backup's snapshot are retained even
+without references. If the backup dies, the hold ends when the lease expires.
 """
 
 from __future__ import annotations
@@ -20,7 +18,7 @@ from dataplane.metadata.versions.rows import BLOB_FIELDS, read_blob
 
 LEASE_NAME = "backup"
 INSTANT = "before"
-"""In the lease's cursor: blobs made before it are held; null while the backup has no instant yet, and holds all."""
+"""The key of the snapshot time in the lease's cursor. Older blobs are held, or all blobs while it is null."""
 
 IS_HELD = statement(
     f"""
@@ -44,6 +42,6 @@ class BackupRows:
         return bool(held)
 
     async def blobs(self, blob_ids: Sequence[UUID]) -> dict[UUID, BlobRecord]:
-        """As their rows are now, also those that nothing refers to any more."""
+        """Return the current records of the given blobs, including unreferenced ones."""
         rows = await self._pool.read(AS_THEY_ARE, {"blob_ids": UuidArray(blob_ids)})
         return {blob.id: blob for blob in map(read_blob, rows)}

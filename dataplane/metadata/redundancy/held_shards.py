@@ -1,6 +1,6 @@
-"""How much lies on each store, and how much waits for repair, by the rows; over Django's connection.
+"""Counts the shards on each store and those awaiting repair, from the database, over Django's connection.
 
-`HELD` reads the whole table of blobs: ask seldom. Must not know: files, what the figures are for.
+`HELD` scans the whole blob table, so it should be run infrequently.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ _NAMED_SHARDS = f"""
     WHERE t.kind = '{TaskKind.REPAIR_BLOB}' AND NOT t.dead
         AND b.stores[shard.index::int + 1] <> ALL (%(lost)s::bigint[]::smallint[])
 """
-"""Those on lost stores are counted there."""
+"""The SQL for the shards named in repair tasks. Shards on lost stores are excluded and counted separately."""
 
 WAITING = statement(
     f"""
@@ -82,7 +82,7 @@ SHORT_BY_REPAIRS = statement(
 class Amount:
     shards: int = 0
     bytes: int = 0
-    """Of the shard files, nearly."""
+    """The approximate total size of the shard files."""
 
     def __add__(self, other: Amount) -> Amount:
         return Amount(self.shards + other.shards, self.bytes + other.bytes)
@@ -90,12 +90,12 @@ class Amount:
 
 @dataclass(frozen=True, slots=True)
 class Shortage:
-    """Blobs; each number is part of the one before."""
+    """The numbers of blobs with missing shards, by severity. Each count is a subset of the previous one."""
 
     degraded: int = 0
-    """They lack shards."""
+    """The number of blobs that lack at least one shard."""
     no_redundancy: int = 0
-    """They can lose no further one."""
+    """The number of blobs that cannot tolerate the loss of another shard."""
     unreadable: int = 0
 
     def __add__(self, other: Shortage) -> Shortage:
@@ -112,15 +112,15 @@ NOTHING_SHORT = Shortage()
 @dataclass(frozen=True, slots=True)
 class Held:
     stores: Mapping[int, Amount]
-    """By store number; a store without shards is left out."""
+    """The amount held per store number. Stores without shards are omitted."""
     parity: Mapping[int, Mapping[int, int]]
-    """Of each store: its shards by how many shards their blobs can lose while all stores work."""
+    """The shard counts of each store, grouped by the number of parity shards of their blobs."""
     short: Shortage
-    """For want of the stores that are lost."""
+    """The blobs that lack shards because of lost stores."""
 
 
 def held(lost: Collection[int] = (), alias: str = "regional") -> Held:
-    """Raises django.db.Error."""
+    """Return each store's holdings and the shortage that the `lost` stores cause. Raises `django.db.Error`."""
     stores: dict[int, Amount] = {}
     parity: dict[int, dict[int, int]] = {}
     short = NOTHING_SHORT
@@ -136,8 +136,7 @@ def held(lost: Collection[int] = (), alias: str = "regional") -> Held:
 
 
 def waiting(lost: Collection[int] = (), alias: str = "regional") -> Mapping[RepairReason, Amount]:
-    """The shards that repairs in the queue name, by what was reported of them, without those on the stores `lost`.
-    Raises django.db.Error."""
+    """Return the shards awaiting repair by reason, excluding those on `lost` stores. Raises `django.db.Error`."""
     with connections[alias].cursor() as cursor:
         cursor.execute(WAITING.decode(), {"lost": sorted(lost)})
         known = set(RepairReason)
@@ -149,7 +148,7 @@ def waiting(lost: Collection[int] = (), alias: str = "regional") -> Mapping[Repa
 
 
 def short_by_repairs(lost: Collection[int] = (), alias: str = "regional") -> Shortage:
-    """What repairs in the queue add to the blobs that lack the stores `lost`. Raises django.db.Error."""
+    """Return the shortage that queued repairs add to that of the `lost` stores. Raises `django.db.Error`."""
     with connections[alias].cursor() as cursor:
         cursor.execute(SHORT_BY_REPAIRS.decode(), {"lost": sorted(lost)})
         [row] = cursor.fetchall()

@@ -1,7 +1,7 @@
-"""What buckets ask of their objects' profiles, noted on the blobs that they have already: a page of versions at a time.
+"""Records a bucket's requested erasure coding profile on its existing blobs, one page of versions at a time.
 
-Blobs do not know who refers to them, so the way goes by the versions of the bucket. One that several buckets share is
-marked by each, and the last one counts. Must not know: what follows from it.
+Blobs have no back references, so they are found through the bucket's versions. If several buckets share a blob, the
+last one to mark it wins.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from dataplane.metadata.tasks.lease_guard import Lease, write_under
 from dataplane.metadata.versions.rows import STANDARD
 
 VERSIONS_AT_ONCE = 100
-"""A version has up to 10,000 parts."""
+"""The number of versions per page. It is small because a version can have 10,000 parts."""
 
 MARK_PAGE = statement(
     f"""
@@ -41,15 +41,15 @@ MARK_PAGE = statement(
 
 
 class ProfileMarks:
-    """One per process."""
+    """Marks blobs with their bucket's erasure coding profile. Each process has one instance."""
 
     def __init__(self, pool: MetadataPool, other_classes: Sequence[str] = ()) -> None:
-        """`other_classes`: storage classes that do not ask their bucket."""
+        """Create the marker. Versions in the storage classes `other_classes` ignore their bucket's profile."""
         self._pool = pool
         self._other_classes = TextArray(list(other_classes))
 
     async def mark(self, lease: Lease, bucket_id: int, profile: Profile | None) -> None:
-        """All blobs of the bucket's versions ask for `profile` from now on. Raises `LeaseLostError`."""
+        """Set `profile` as the requested profile of the blobs of a bucket's versions. Raises `LeaseLostError`."""
         place: Place | None = None
         wanted = None if profile is None else str(profile)
         while True:

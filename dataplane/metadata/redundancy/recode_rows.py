@@ -1,10 +1,9 @@
-"""A blob's row changed to shards that were coded anew, in one transaction with the end of the old ones.
+"""Switches a blob's row to re-encoded shards and releases the old shards in the same transaction.
 
-The row keeps its id, so whatever refers to it goes on doing so, copies too. What it said of the old shards moves into a
-row of its own without references, which a DeleteObject task removes as it does any other: after the grace, and only
-when all of their stores have answered. That row has the id of the new shards: where a sweep has barred them by now,
-the place is taken and nothing is changed.
-Must not know: files, codes.
+The row retains its id, so all references to it, including copies, stay valid. The old shards are recorded in a new row
+without references. A DeleteObject task removes it as usual, after the grace period and once all its stores have
+responded. The new row takes the id of the new shards, so if an orphan sweep has already barred that id, nothing is
+changed.
 """
 
 from __future__ import annotations
@@ -43,15 +42,15 @@ KEEP_OLD_SHARDS = statement(
 
 
 class RecodeRows:
-    """One per process."""
+    """Commits the results of re-encoding blobs. Each process has one instance."""
 
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
     async def change_shards(self, lease: Lease, old: BlobRecord, new: BlobRecord) -> bool:
-        """The row of `old` names the shards of `new`; False where it is not as `old` has it any more, or dying.
+        """Point the row of `old` at the shards of `new`. Return False if the row has changed or is unreferenced.
 
-        Raises `LeaseLostError`, and `OperationAborted` where the new shards were taken for orphans.
+        Raises `LeaseLostError`, or `OperationAborted` if a sweep treated the new shards as orphans.
         """
         assert new.id == old.id and new.coded_as is not None
         parameters = {

@@ -1,7 +1,4 @@
-"""Rows as repair needs them: one living blob, its shards' new stores, what waits, and the blobs of some stores.
-
-Must not know: files, how shards are rebuilt.
-"""
+"""Queries for shard repair: looking up blobs, recording new shard locations and queuing repair tasks."""
 
 from __future__ import annotations
 
@@ -58,7 +55,7 @@ WAITING_SHARDS = statement(
 
 
 class Request(Protocol):
-    """`dataplane.jobs.redundancy.repair_queue.RepairRequest`."""
+    """The interface of `dataplane.jobs.redundancy.repair_queue.RepairRequest`."""
 
     @property
     def blob_id(self) -> UUID: ...
@@ -74,22 +71,22 @@ class Request(Protocol):
 class BlobPage:
     blobs: Sequence[BlobRecord]
     last: UUID | None
-    """Where the next page begins; None: this was the last one."""
+    """The blob id after which the next page begins, or None if the scan is complete."""
 
 
 class RepairRows:
-    """One per process."""
+    """Reads and updates blob rows for repair. Each process has one instance."""
 
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
     async def living_blob(self, blob_id: UUID) -> BlobRecord | None:
-        """None where the row is gone or nothing refers to it."""
+        """Return a blob's record, or None if its row is gone or it has no references."""
         rows = await self._pool.read(LIVING_BLOB, {"blob_id": blob_id})
         return read_blob(rows[0]) if rows else None
 
     async def move_shards(self, blob: BlobRecord, stores: Sequence[int]) -> bool:
-        """The row names `stores` now; False where it is not as `blob` has it any more, or dying."""
+        """Record new stores for a blob's shards. Return False if the row has changed or is unreferenced."""
         parameters = {
             "blob_id": blob.id,
             "shards_id": blob.shards_id,
@@ -99,7 +96,7 @@ class RepairRows:
         return await self._pool.execute(MOVE_SHARDS, parameters) > 0
 
     async def request_repairs(self, requests: Sequence[Request]) -> None:
-        """One RepairBlob task a blob, merged with the one that waits already."""
+        """Enqueue one RepairBlob task per blob, merging it with any that is already queued."""
         tasks = [
             NewTask(
                 TaskKind.REPAIR_BLOB.value,
@@ -116,13 +113,13 @@ class RepairRows:
             await self._pool.transaction(lambda connection: enqueue(connection, tasks), what="repairs")
 
     async def blobs_on(self, stores: Collection[int], after: UUID | None, limit: int) -> BlobPage:
-        """Of the next `limit` living blobs by id those with a shard on one of `stores`."""
+        """Scan the next `limit` blobs by id and return the referenced ones that have a shard on one of `stores`."""
         parameters = {"stores": Int8Array(sorted(stores)), "after": after or UUID(int=0), "limit": limit}
         rows = await self._pool.read(BLOBS_ON, parameters)
         found = [read_blob(row[: len(BLOB_FIELDS)]) for row in rows if row[len(BLOB_FIELDS)]]
         return BlobPage(found, rows[-1][0] if rows else None)
 
     async def waiting_shards(self) -> dict[RepairReason, int]:
-        """How many shards the tasks name, by reason."""
+        """Return the number of shards in queued repair tasks, by reason."""
         rows = await self._pool.read(WAITING_SHARDS, {})
         return {RepairReason(reason): int(count) for reason, count in rows if reason in set(RepairReason)}

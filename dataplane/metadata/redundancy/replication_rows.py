@@ -176,7 +176,7 @@ class VersionRow(NamedTuple):
     etag: str
     tags: Mapping[str, str] | None
     is_sealed: bool
-    """Whether it is encrypted with SSE-C or SSE-KMS."""
+    """Whether the version is encrypted with SSE-C or SSE-KMS."""
     status: str | None
     state: Mapping[str, Any] | None
 
@@ -186,7 +186,7 @@ class VersionRow(NamedTuple):
 
 
 class KeyRows:
-    """The versions of one key."""
+    """Reads and updates the replication state of the versions of one key."""
 
     def __init__(self, pool: MetadataPool, bucket_id: int, key: str) -> None:
         self._pool = pool
@@ -238,7 +238,7 @@ class KeyRows:
         await self._pool.execute(MARK_CHANGED, {**self._key, "version_ids": TextArray(version_ids)})
 
     async def mark_undeleted(self) -> None:
-        """Have the current version checked against the destinations, because a delete marker was removed."""
+        """Mark the current version for a check against the destinations, because a delete marker was removed."""
         await self._pool.execute(MARK_UNDELETED, self._key)
 
 
@@ -259,7 +259,7 @@ class ReplicationRows:
         return [row[0] for row in await self._pool.read(KEYS_THAT_WAIT, parameters)]
 
     async def mark_for_verification(self, bucket_id: int, keys: Sequence[str]) -> None:
-        """Have the replicas of all versions of the keys checked against their destinations."""
+        """Mark all replicated versions of the keys for a check against their destinations."""
         await self._pool.execute(MARK_FOR_VERIFICATION, {"bucket_id": bucket_id, "keys": TextArray(keys)})
 
     async def has_queued(self, count: int) -> bool:

@@ -1,9 +1,8 @@
-"""Rows as the sweeps over stores need them: of a bunch of blobs, of all blobs in pages, and barring ids without a row.
+"""Queries for store sweeps: looking up blobs, paging through all of them, and barring ids that have no row.
 
-A file whose blob has no row is an orphan, or a write under way that commits in a moment; no look at the clock tells
-them apart for certain. So before such a file is removed its id is barred: a row without references takes the place
-that the commit would need. One of the two comes first, and the other sees it.
-Must not know: files, how shards are looked at.
+A file whose blob has no row is either an orphan or part of a write that is about to commit, and its age cannot reliably
+distinguish the two. Its id is therefore *barred* before the file is removed: a row without references is inserted under
+the id that the commit would need. Whichever insert comes second detects the other.
 """
 
 from __future__ import annotations
@@ -83,48 +82,48 @@ COUNT_REPAIRS = statement(
 
 @dataclass(frozen=True, slots=True)
 class KnownBlob:
-    """A blob's row. One without references is dying: its shards are on their way out."""
+    """A blob and its reference count. A blob without references is awaiting deletion."""
 
     blob: BlobRecord
     refs: int
 
     def names(self, store: int, index: int) -> bool:
-        """Whether shard `index` belongs on that store."""
+        """Return whether shard `index` belongs on `store`."""
         return index < len(self.blob.stores) and self.blob.stores[index] == store
 
 
 class HealingRows:
-    """One per process."""
+    """Reads and updates blob rows for store sweeps. Each process has one instance."""
 
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
     async def blobs(self, shards_ids: Sequence[UUID]) -> Mapping[UUID, KnownBlob]:
-        """The rows whose shard files carry these ids, by them."""
+        """Return the blobs whose shard files are named with the given ids, keyed by those ids."""
         if not shards_ids:
             return {}
         rows = await self._pool.read(FIND_BLOBS, {"shards_ids": UuidArray(shards_ids)})
         return {known.blob.shards_id: known for known in map(_known, rows)}
 
     async def page(self, after: UUID | None, limit: int) -> list[KnownBlob]:
-        """The next blobs by id."""
+        """Return the next `limit` blobs after `after`, in id order."""
         rows = await self._pool.read(NEXT_BLOBS, {"after": after or UUID(int=0), "limit": limit})
         return [_known(row) for row in rows]
 
     async def bar(self, blob_ids: Sequence[UUID], *, keep_seconds: float) -> frozenset[UUID]:
-        """Makes sure that blobs without a row never get one; those for which that was still possible.
+        """Prevent blobs that have no row from being committed, and return the ids for which that succeeded.
 
-        For `keep_seconds`: a writer that stood still for longer between its shards and its commit is not met again.
+        The bar lasts `keep_seconds`. No writer is expected to pause for longer between writing shards and committing.
         """
         rows = await self._pool.fetch(BAR_BLOBS, {"blob_ids": UuidArray(blob_ids), "keep_seconds": keep_seconds})
         return frozenset(row[0] for row in rows)
 
     async def delete_again(self, blob_ids: Sequence[UUID]) -> int:
-        """A DeleteObject task for each blob without references that has none; how many lacked it."""
+        """Enqueue a DeleteObject task for each unreferenced blob that lacks one, and return the number added."""
         return await self._pool.execute(DELETE_AGAIN, {"blob_ids": UuidArray(blob_ids)})
 
     async def waiting_repairs(self, limit: int) -> int:
-        """How many RepairBlob tasks there are; counts no further than `limit`."""
+        """Return the number of live RepairBlob tasks, counting at most `limit`."""
         [(count,)] = await self._pool.read(COUNT_REPAIRS, {"limit": limit})
         return int(count)
 

@@ -1,1 +1,1 @@
-"""How many requests there were and how much was stored, over a year, in a bounded number of rows."""
+"""Stores a year of request and storage statistics in a bounded number of rows."""

@@ -1,4 +1,4 @@
-"""Writes log lines of nodes for those who look at them, and keeps them few. Must not know: where lines come from."""
+"""Stores the nodes' recent log lines in the database for operators, and prunes them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from dataplane.metadata.database.tables import statement
 from dataplane.metadata.models.trace import LogLineRow
 
 KEPT_LINES: Final = 10_000
-"""Of each node."""
+"""The maximum number of log lines retained per node."""
 KEPT_DAYS: Final = 7
 _TABLE: Final = LogLineRow._meta.db_table
 
@@ -37,7 +37,7 @@ FORGET = statement(
 
 
 class LogLine(NamedTuple):
-    """Texts without NUL, which PostgreSQL cannot keep."""
+    """A log line to store. Its strings must not contain NUL, which PostgreSQL rejects."""
 
     at: datetime
     process: str
@@ -64,5 +64,5 @@ class LogRows:
         )
 
     async def clean(self, node: str) -> None:
-        """Deletes what is too old, and what this node has too many of."""
+        """Delete the expired lines of all nodes, and this node's lines in excess of `KEPT_LINES`."""
         await self._pool.execute(FORGET, {"node": node})

@@ -1,6 +1,7 @@
-"""Writes statistics and keeps them few: ten minutes become four hours after a day, these a day after a month.
+"""Writes statistics and downsamples them as they age.
 
-A subject has at most some 700 rows, and only for times in which something happened. Must not know: who is counted.
+Ten-minute rows are merged into four-hour rows after a day, and those into daily rows after a month. A subject has at
+most about 700 rows, and only for intervals with activity.
 """
 
 from __future__ import annotations
@@ -21,23 +22,26 @@ DAY_MINUTES: Final = 1440
 
 _EPOCH: Final = datetime(2000, 1, 1, tzinfo=UTC)
 EPOCH: Final = f"timestamptz '{_EPOCH}'"
-"""Every row starts at a multiple of its length from here."""
+"""The origin of all intervals, as SQL. Each row starts at a multiple of its length from this time."""
 
 
 def beginning(moment: datetime, minutes: int) -> datetime:
-    """Of the row of `minutes` that `moment` falls into."""
+    """Return the start of the interval of length `minutes` that contains `moment`."""
     return moment - (moment - _EPOCH) % timedelta(minutes=minutes)
 
 
 class _Age(NamedTuple):
-    """Rows of `minutes` are joined into rows of `into_minutes` once they are so old; 0: they are deleted."""
+    """A downsampling step.
+
+    Rows of `minutes` older than `after` are merged into rows of `into_minutes`, or deleted if that is 0.
+    """
 
     minutes: int
     into_minutes: int
     after: timedelta
 
     def ends_before(self, now: datetime) -> datetime:
-        """Whole rows are made: what is younger may still be written."""
+        """Return the cutoff time for this step, aligned so that only complete intervals are merged."""
         return beginning(now - self.after, self.into_minutes or self.minutes)
 
 
@@ -46,10 +50,10 @@ AGES: Final = (
     _Age(HOURS_MINUTES, DAY_MINUTES, timedelta(days=32)),
     _Age(DAY_MINUTES, 0, timedelta(days=367)),
 )
-"""A little more than a day, a month and a year: the charts show whole ones."""
+"""The downsampling steps. Their ages slightly exceed the day, month and year that the charts show."""
 
 THINNED_AT_ONCE: Final = 20_000
-"""Rows in one transaction, some hundred milliseconds."""
+"""The number of rows downsampled per transaction, which takes a few hundred milliseconds."""
 
 _SUM_OF_BOTH = """(
     SELECT array_agg(coalesce(mine, 0) + coalesce(new, 0) ORDER BY place)
@@ -187,7 +191,7 @@ class StatisticsRows:
         self.pool = pool
 
     async def add(self, sums: Mapping[tuple[datetime, str], Tally]) -> None:
-        """Requests by when they were counted and subject."""
+        """Add request tallies, keyed by the time at which they were counted and by subject."""
         subjects, tallies = list(sums), list(sums.values())
         await self.pool.execute(
             ADD,
@@ -204,12 +208,14 @@ class StatisticsRows:
         )
 
     async def has_changed(self, since: datetime) -> bool:
-        """Whether buckets hold something else than at `since`."""
+        """Return whether bucket usage has been updated since `since`."""
         return bool(await self.pool.read(CHANGED, {"since": since}))
 
     async def measure_stored(self, tenants: Mapping[int, int], since: datetime) -> None:
-        """Writes down what buckets hold that changed after `since`, their tenants, and the region. `tenants`: of each
-        bucket that the region has."""
+        """Record the usage of the buckets that changed after `since`, of their tenants and of the region.
+
+        `tenants` maps the id of every bucket in the region to its tenant's id.
+        """
         arrays = {"bucket_ids": Int8Array(list(tenants)), "tenant_ids": Int8Array(list(tenants.values()))}
         await self.pool.execute(MEASURE_STORED, {**arrays, "since": since})
 
@@ -224,14 +230,14 @@ class StatisticsRows:
         )
 
     async def has_old(self, now: datetime) -> bool:
-        """Whether `thin` would find anything."""
+        """Return whether `thin` has any work to do."""
         for age in AGES:
             if await self.pool.read(IS_OLD, {"minutes": age.minutes, "before": age.ends_before(now)}):
                 return True
         return False
 
     async def thin(self, lease: Lease, now: datetime) -> None:
-        """Joins what is old, and deletes the oldest. Raises `LeaseLostError`."""
+        """Merge old rows into longer intervals and delete the oldest. Raises `LeaseLostError`."""
         for age in AGES:
             parameters = {"minutes": age.minutes, "before": age.ends_before(now)}
             while await self.pool.read(IS_OLD, parameters):
@@ -246,6 +252,6 @@ class StatisticsRows:
 
 
 def _array(latencies: Sequence[int]) -> str:
-    """As PostgreSQL reads one, without the zeros at its end."""
+    """Format latency counts as a PostgreSQL array literal without trailing zeros."""
     length = next((place for place in range(len(latencies), 0, -1) if latencies[place - 1]), 0)
     return f"{{{','.join(map(str, latencies[:length]))}}}"

@@ -1,4 +1,4 @@
-"""Who watches live requests, and the requests for them. Must not know: what a request is."""
+"""Reads the watchers of live request traces and stores the traced requests for them."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ ADD = statement(
 )
 
 KEPT_SECONDS: Final = 30
-"""Whoever watches has read a row by then."""
+"""The retention time of traced requests. Watchers read them sooner than that."""
 
 FORGET = statement(f"DELETE FROM {TRACED} WHERE created < now() - interval '{KEPT_SECONDS} seconds'")
 
@@ -35,7 +35,7 @@ class Waiting(Protocol):
 
     @property
     def left_out(self) -> int:
-        """Further ones."""
+        """The number of additional requests that were dropped."""
         ...
 
 
@@ -44,11 +44,11 @@ class TraceRows:
         self._pool = pool
 
     async def watchers(self) -> dict[int, dict[str, Any]]:
-        """What each wants to see."""
+        """Return the filter of each active watcher, by watcher id."""
         return {row[0]: json.loads(row[1]) for row in await self._pool.read(WATCHERS, {})}
 
     async def add(self, node: str, waiting: Mapping[int, Waiting]) -> None:
-        """For each watcher."""
+        """Store a node's traced requests, which are keyed by watcher id."""
         await self._pool.execute(
             ADD,
             {
@@ -60,6 +60,6 @@ class TraceRows:
         )
 
     async def clean(self) -> None:
-        """Deletes what everybody has read, and those who watch no more."""
+        """Delete expired traces and expired watchers."""
         await self._pool.execute(FORGET, {})
         await self._pool.execute(FORGET_WATCHERS, {})

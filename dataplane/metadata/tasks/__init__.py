@@ -1,1 +1,1 @@
-"""Rows of the task queue and of leases."""
+"""Database access for the task queue and for leases."""

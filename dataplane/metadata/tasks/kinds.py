@@ -1,4 +1,4 @@
-"""Numbers and names that rows carry: kinds of journal events and of tasks. Stored: never renumber or rename."""
+"""The kinds of journal events and tasks. Their values are stored, so never renumber or rename them."""
 
 from __future__ import annotations
 
@@ -8,41 +8,41 @@ from datetime import datetime
 
 
 class JournalKind(enum.IntEnum):
-    """What happened to a key."""
+    """The type of change that a journal row records."""
 
     PUT = 1
     COMPLETE_UPLOAD = 2
     DELETE = 3
-    """A version (or marker) is gone."""
+    """A version or delete marker was permanently deleted."""
     DELETE_MARKER = 4
     TAGS = 5
     LOCK = 6
-    """Its retention or its legal hold."""
+    """A version's retention or legal hold changed."""
     STORAGE_CLASS = 7
     ACL = 8
     COPY = 9
-    """The next two are puts, too."""
+    """An object was created by a copy. COPY and FORM are variants of PUT."""
     FORM = 10
     NO_TAGS = 11
-    """All its tags are gone."""
+    """All tags of a version were removed."""
     EXPIRED = 12
-    """As DELETE, by a lifecycle rule."""
+    """A lifecycle rule permanently deleted a version or delete marker."""
     EXPIRED_MARKER = 13
-    """As DELETE_MARKER, by a lifecycle rule."""
+    """A lifecycle rule created a delete marker."""
     RESTORE_BEGUN = 14
-    """A client asked for an archived object. The next follows at once."""
+    """A client requested the restore of an archived object. RESTORED follows immediately."""
     RESTORED = 15
 
 
 @dataclass(frozen=True, slots=True)
 class JournalEvent:
-    """A row of the journal, for those who read it event by event."""
+    """A journal row, as returned to readers of individual events."""
 
     id: int
     created: datetime
     bucket_id: int
     kind: int
-    """A `JournalKind`; a newer version may have written one that this one does not know."""
+    """A `JournalKind` value. A newer release may have written a value that this one does not define."""
     key: str
     version_id: str
     size: int
@@ -53,30 +53,39 @@ class ReplicationStatus(enum.StrEnum):
     """The replication status of a version."""
 
     PENDING = "PENDING"
-    """Stored if the replicas of a version have to be updated or verified. A new version that waits has no status."""
+    """The replicas must be updated or verified. A new version that awaits replication has no stored status."""
     COMPLETED = "COMPLETED"
     FAILED = "FAILED"
-    """The version's `replication_state` has the reason."""
+    """Replication failed. The version's `replication_state` has the reason."""
     EXCLUDED = "EXCLUDED"
     """A delete marker that a lifecycle rule wrote. It is never replicated, and no client sees this status."""
     REPLICA = "REPLICA"
-    """It came by replication, and is not replicated again."""
+    """The version arrived by replication and is not replicated further."""
 
 
 class TaskKind(enum.StrEnum):
-    """Tasks that the regional schema's own transactions enqueue."""
+    """The kinds of tasks that transactions on the regional database enqueue."""
 
     DELETE_OBJECT = "DeleteObject"
-    """`{"blob_id": ...}`: nothing refers to the blob any more; remove its shards, then its row."""
+    """Remove an unreferenced blob's shards and then its row. Payload: `{"blob_id": ...}`."""
     DELETE_BUCKET = "DeleteBucket"
-    """`{"bucket_id": ...}`: the bucket is retired; end its uploads."""
+    """Abort the uploads of a deleted bucket. Payload: `{"bucket_id": ...}`."""
     REPAIR_BLOB = "RepairBlob"
-    """`{"blob_id": ..., "shards": {"<index>": "<reason>"}}`: rebuild what is wrong with the blob's shards."""
+    """Repair a blob's shards. Payload: `{"blob_id": ..., "shards": {"<index>": "<reason>"}}`."""
     NOTIFY_WEBHOOK = "NotifyWebhook"
-    """`{"webhook": <id>, "message": {...}}`: send the message. The key begins with the webhook's id and a slash."""
+    """Send a message to a webhook.
+
+    Payload: `{"webhook": <id>, "message": {...}}`. The task key starts with the webhook's id and a slash.
+    """
     REPLICATE_OBJECT = "ReplicateObject"
-    """`{"bucket": <id>, "key": "..."}`: copy the versions of the key that wait for it."""
+    """Replicate the pending versions of a key. Payload: `{"bucket": <id>, "key": "..."}`."""
     REPLICATE_BUCKET = "ReplicateBucket"
-    """`{"bucket": <id>, "after": "...", "keys": <count>}`: enqueue what it had before its rules, from a key on."""
+    """Enqueue replication of the objects that predate a bucket's rules, starting after a key.
+
+    Payload: `{"bucket": <id>, "after": "...", "keys": <count>}`.
+    """
     EMBED_DOCUMENTS = "EmbedDocuments"
-    """`{"bucket": <id>, "keys": [...]}`: make vectors of their texts; `"after": "..."`: of all behind this key."""
+    """Compute embeddings of the text of documents.
+
+    Payload: `{"bucket": <id>, "keys": [...]}`, or `"after": "..."` for all documents after that key.
+    """

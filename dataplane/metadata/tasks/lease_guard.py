@@ -1,8 +1,7 @@
-"""Writes under a lease: the database refuses those of a holder whose lease is over, whatever that holder believes.
+"""Fences writes under a lease, so that the database rejects those of a holder whose lease has expired.
 
-A process may be stopped between its own look at the lease and its write. So the write carries the lease's token, and
-its transaction locks the lease's row: it is either committed before anybody can take the lease over, or refused.
-Must not know: what is written, and how leases are taken.
+A process can be paused between checking its lease and writing. The write therefore carries the lease's token, and its
+transaction locks the lease's row. It either commits before another process can take over the lease, or is rejected.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ Result = TypeVar("Result")
 
 
 class Lease(Protocol):
-    """`dataplane.leases.state.HeldLease` is one."""
+    """The name and fencing token of a lease, as provided by `dataplane.leases.state.HeldLease`."""
 
     @property
     def name(self) -> str: ...
@@ -27,7 +26,7 @@ class Lease(Protocol):
 
 
 class LeaseLostError(Exception):
-    """The lease is over or another's; nothing was written."""
+    """The lease has expired or has another holder. Nothing was written."""
 
 
 HELD = f"""
@@ -37,9 +36,9 @@ HELD = f"""
         FOR SHARE
     )
     """
-"""A CTE for a statement that says `EXISTS (SELECT FROM held)` where it writes, with `lease_parameters`.
+"""A CTE that checks and locks the lease. Guard writes with `EXISTS (SELECT FROM held)` and pass `lease_parameters`.
 
-Keep the transaction short: while it runs, the holder cannot renew.
+The transaction should be short, because the holder cannot renew the lease while it runs.
 """
 
 STILL_HELD = statement(f"WITH {HELD} SELECT FROM held")
@@ -50,7 +49,7 @@ def lease_parameters(lease: Lease) -> dict[str, Any]:
 
 
 async def require_lease(connection: Connection, lease: Lease) -> None:
-    """The first statement of a transaction that writes under `lease`. Raises `LeaseLostError`."""
+    """Lock the lease's row or raise `LeaseLostError`. Call this first in a transaction that writes under `lease`."""
     cursor = await connection.execute(STILL_HELD, lease_parameters(lease))
     if not cursor.rowcount:
         raise LeaseLostError(f"the lease {lease.name!r} with the token {lease.token} is over; nothing was written")
@@ -59,7 +58,7 @@ async def require_lease(connection: Connection, lease: Lease) -> None:
 async def write_under(
     pool: MetadataPool, lease: Lease, work: Callable[[Connection], Awaitable[Result]], *, what: str
 ) -> Result:
-    """Runs `work` in a transaction that `lease` must outlive. Raises `LeaseLostError`, and what the work raises."""
+    """Run `work` in a transaction fenced by `lease`. Raises `LeaseLostError` or any error from `work`."""
 
     async def guarded(connection: Connection) -> Result:
         await require_lease(connection, lease)

@@ -1,8 +1,9 @@
-"""Leases as rows: who is responsible for a name, until when, and with which fencing token.
+"""Stores leases in the database, each with its holder, expiry time and fencing token.
 
-The row decides, by compare-and-set and the database's clock; an advisory lock (django-pglocks) only keeps those who try
-to take the same lease at once apart, and a broken one cannot make two holders. It is used as measured: synchronous, in
-a thread of its own with a connection of its own, never waiting, never inside a transaction of the caller.
+The row is authoritative and is updated by compare-and-set against the database's clock. An advisory lock
+(django-pglocks) only separates concurrent attempts to acquire a lease, and its failure cannot produce two holders. The
+lock is taken synchronously on a dedicated thread and connection, without waiting, and never inside a caller's
+transaction.
 """
 
 from __future__ import annotations
@@ -26,10 +27,10 @@ from dataplane.metadata.database.tables import LEASE, Statement, statement
 Result = TypeVar("Result")
 
 LOCK_TIMEOUT = "2s"
-"""How long a write under a lease (`lease_guard`) that is just being committed is waited for."""
+"""The maximum time to wait for a write under the lease (see `lease_guard`) to commit."""
 
 STUCK_LOCK_SECONDS = 60.0
-"""A lease over for so long is taken without the advisory lock: who has that may stand still, and the row decides."""
+"""The time after expiry from which a lease is acquired without the advisory lock, whose holder may be stuck."""
 
 _LOCK_NOT_AVAILABLE = "55P03"
 
@@ -68,15 +69,18 @@ READ_CURSOR = statement(f"SELECT cursor::text FROM {LEASE} WHERE name = %(name)s
 
 
 class LeaseLockMode(enum.StrEnum):
-    """`session` needs a session: behind a pooler its lock would stay behind on what is another's connection next, so
-    there it is `xact` too."""
+    """The scope of the advisory lock.
+
+    Behind a pooler, `session` falls back to `xact`, because a session lock would remain on a server connection that
+    another client uses next.
+    """
 
     SESSION = "session"
     XACT = "xact"
 
 
 class LeaseRows:
-    """Leases of the database behind `alias`. Every call is a transaction of its own. `close()` ends the thread."""
+    """Manages leases in the database `alias`. Each call is a separate transaction. `close()` stops the thread."""
 
     def __init__(self, alias: str = "regional", lock_mode: LeaseLockMode = LeaseLockMode.SESSION) -> None:
         self._alias = alias
@@ -84,12 +88,12 @@ class LeaseRows:
         self._thread = ThreadPoolExecutor(max_workers=1, thread_name_prefix="leases")
 
     async def acquire(self, name: str, holder: str, ttl_seconds: float) -> int | None:
-        """The new token, larger than any before; None while somebody else holds the lease, or is just taking it."""
+        """Acquire a lease and return a new, higher token, or None if another process holds or is acquiring it."""
         parameters = {"name": name, "holder": holder, "ttl_seconds": ttl_seconds}
         return await self._in_thread(lambda: self._acquire(name, parameters))
 
     async def renew(self, name: str, holder: str, token: int, ttl_seconds: float) -> bool:
-        """False where the lease is over: the work under it must stop."""
+        """Extend a lease. Return False if it was lost, in which case the work under it must stop."""
         parameters = {"name": name, "holder": holder, "token": token, "ttl_seconds": ttl_seconds}
         return await self._in_thread(lambda: self._changes(RENEW, parameters))
 
@@ -98,12 +102,12 @@ class LeaseRows:
         await self._in_thread(lambda: self._changes(RELEASE, parameters))
 
     async def save_cursor(self, name: str, holder: str, token: int, cursor: Any) -> bool:
-        """Where the work stands, for the next holder; refused (False) once the lease is over."""
+        """Save the progress of the work for the next holder. Return False if the lease was lost."""
         parameters = {"name": name, "holder": holder, "token": token, "cursor": json.dumps(cursor)}
         return await self._in_thread(lambda: self._changes(SAVE_CURSOR, parameters))
 
     async def read_cursor(self, name: str) -> Any:
-        """What the last holder saved, or None."""
+        """Return the progress that the last holder saved, or None."""
         text = await self._in_thread(lambda: self._read(READ_CURSOR, {"name": name}))
         return None if text is None else json.loads(text)
 
@@ -151,12 +155,12 @@ class LeaseRows:
                 yield acquired
 
     def _owns_session(self) -> bool:
-        """As `pool.py` says it: a pooler tells numbers of its own."""
+        """Return whether the connection is direct. A pooler such as PgBouncer reports a different backend PID."""
         pid = self._read(BACKEND_PID, {})
         return bool(pid == connections[self._alias].connection.info.backend_pid)
 
     def _read(self, query: Statement, parameters: dict[str, Any]) -> Any:
-        """One value without a transaction around it: nothing is locked."""
+        """Run a query outside a transaction, without taking locks, and return its single value or None."""
         with connections[self._alias].cursor() as cursor:
             cursor.execute(query.decode(), parameters)
             row = cursor.fetchone()

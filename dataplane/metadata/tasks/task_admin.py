@@ -1,7 +1,7 @@
-"""What a person does to tasks: has one tried again, or throws one away. Synchronous, for the control plane.
+"""Synchronous operator actions on the task queue for the control plane, such as retrying or discarding a task.
 
-Safe beside the workers: a task that runs is not touched unless it is thrown away by force, and then its worker is
-refused. Must not know any kind of task, nor who asks.
+These are safe while workers run. A running task is affected only by a forced discard, after which its worker's updates
+are rejected.
 """
 
 from __future__ import annotations
@@ -51,14 +51,16 @@ ADD = statement(
 
 
 class RegionalTasks:
-    """Every call is a transaction of its own on the database behind `alias`."""
+    """Administers the regional task queue. Each call is a separate transaction on the Django database `alias`."""
 
     def __init__(self, alias: str = "regional") -> None:
         self._alias = alias
 
     def requeue(self, task_id: int) -> int | None:
-        """The id of the task that does the work now: another one where it was enqueued again since it died.
-        None where there is no such task, or where it runs just now."""
+        """Make a task due now and return its id, or None if it does not exist or is running.
+
+        If a dead task's work has been enqueued again, the two are merged and the newer task's id is returned.
+        """
         try:
             revived = self._change(REVIVE, {"id": task_id})
         except IntegrityError:
@@ -66,11 +68,11 @@ class RegionalTasks:
         return revived if revived is not None else self._change(MERGE, {"id": task_id})
 
     def add(self, kind: str, payload: Mapping[str, Any], key: str) -> None:
-        """As `task_enqueue.enqueue` does."""
+        """Enqueue a task, merging it with a live one of the same kind and key as `task_enqueue.enqueue` does."""
         self._change(ADD, {"kind": kind, "payload": json.dumps(payload), "key": key})
 
     def discard(self, task_id: int, *, even_alive: bool = False) -> bool:
-        """False where there is no such task, or where it is alive."""
+        """Delete a task. Return False if it does not exist, or if it is live and `even_alive` is not set."""
         return self._change(DISCARD_ANY if even_alive else DISCARD_DEAD, {"id": task_id}) is not None
 
     def _change(self, query: Statement, parameters: Mapping[str, Any]) -> int | None:

@@ -1,8 +1,8 @@
-"""Putting tasks into the queue of a region: by themselves, or inside the transactions that cause them.
+"""Adds tasks to the regional queue, either on their own or inside the transaction that causes them.
 
-A task with a key is the only living one of its kind and key. Enqueuing it again merges the payloads (an object into an
-object, else the newer value), keeps the more urgent priority, and counts a change, so that a run which may have looked
-too early is followed by another one. Must not know any kind of task.
+Only one live task can exist per kind and key. Enqueuing it again merges the payloads: nested objects are merged, and
+otherwise the newer value wins. It also retains the more urgent priority and counts a change, so that a run already in
+progress is followed by another.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ class NewTask:
     kind: str
     payload: Mapping[str, Any]
     key: str | None = None
-    """Names the work: while a task of this kind and key is not finished, enqueuing another one changes it."""
+    """The deduplication key. While a task of this kind and key is unfinished, a new one is merged into it."""
     priority: int = 0
-    """Lower comes first. Use few different ones: each costs every claim a look."""
+    """The priority, lowest first. Use few distinct values, because each adds an index probe to every claim."""
     delay_seconds: float = 0.0
 
 
@@ -45,10 +45,10 @@ _MERGED_PAYLOAD = """(
 
 
 def insert_tasks(source: str) -> str:
-    """INSERT of the tasks that `source` (a SELECT) yields as (kind, payload, key, priority, due), for any statement
-    or CTE. `source` must not yield two tasks of one kind and key; a due of NULL is now.
+    """Return an INSERT, usable in a CTE, of the tasks that `source` selects as (kind, payload, key, priority, due).
 
-    Who is running keeps its lease, and what failed keeps its wait: being reported does not make it work.
+    `source` must not yield two tasks with the same kind and key. A `due` of NULL means now. On a merge, a running task
+    retains its lease and a failed task its backoff, since enqueuing it again does not fix the failure.
     """
     return f"""
         INSERT INTO {TASK} AS t ({columns(TaskRow, "kind", "payload", "key", "priority", "due")})
@@ -77,7 +77,7 @@ ENQUEUE = statement(
 
 
 async def enqueue(connection: Connection, items: Iterable[NewTask]) -> None:
-    """Inside a transaction or on its own connection. Several of one kind and key become one."""
+    """Enqueue tasks, merging those of the same kind and key. This works inside or outside a transaction."""
     merged = merge(items)
     for start in range(0, len(merged), ROWS_AT_ONCE):
         await connection.execute(ENQUEUE, enqueue_parameters(merged[start : start + ROWS_AT_ONCE]))
@@ -94,7 +94,7 @@ def enqueue_parameters(items: Sequence[NewTask]) -> dict[str, PgArray]:
 
 
 def merge(items: Iterable[NewTask]) -> list[NewTask]:
-    """One task a kind and key, in an order that all share: two that enqueue the same cannot wait for each other."""
+    """Merge tasks of the same kind and key, and sort them so that concurrent enqueues cannot deadlock."""
     keyless: list[NewTask] = []
     merged: dict[tuple[str, str], NewTask] = {}
     for item in items:

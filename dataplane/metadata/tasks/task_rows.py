@@ -1,7 +1,7 @@
-"""The task queue of a region as rows: claimed with a lease, renewed, completed, or failed and due again later.
+"""The regional task queue. Tasks are claimed with a lease, renewed, and then completed or rescheduled.
 
-Time is the database's. A claim moves `due` to the end of its lease, so the task of a claimer that died comes back by
-itself; `attempts` is the fencing token, so that claimer can change nothing any more. Must not know any kind of task.
+All times use the database's clock. A claim moves `due` to the end of its lease, so a task becomes available again if
+its worker dies. `attempts` is the fencing token that prevents that worker from changing the task later.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ __all__ = ["ClaimedTask", "NewTask", "TaskCount", "TaskRows"]
 
 
 CRASH_WAIT_SECONDS = 3600.0
-"""At most; see `_claim`."""
+"""The maximum backoff for a task whose worker died. See `_claim`."""
 
 
 def _claim(limit: str) -> Statement:
-    """One probe a priority, each by the index and in its order: nothing is ever sorted, however long the backlog.
+    """Build the statement that claims due tasks, with one ordered index probe per priority and no sorting.
 
-    A task that still has a holder when it is due was lost with it. It waits longer each time, beyond its lease: it may
-    be what kills its workers, and others want to get on.
+    A due task that still has a holder was lost with its worker. It gets an exponential backoff after its lease, because
+    it may be what crashes the workers and must not block other tasks.
     """
     return statement(
         f"""
@@ -158,9 +158,9 @@ class ClaimedTask:
     kind: str
     payload: Mapping[str, Any]
     attempts: int
-    """Counts this one, and all since the task was made: the fencing token."""
+    """The total number of attempts, including this one. It serves as the fencing token."""
     tries: int = 1
-    """Counts this one, and those before that are held against the task."""
+    """The number of attempts that count toward the retry limit, including this one."""
     changed: int = 0
     priority: int = 0
 
@@ -169,21 +169,21 @@ class ClaimedTask:
 class TaskCount:
     kind: str
     state: str
-    """`pending` (due), `waiting` (its time has not come), `running` or `dead`."""
+    """The state of the tasks: `pending` (due), `waiting` (not due yet), `running` or `dead`."""
     count: int
     oldest_seconds: float
-    """How long the longest waiting of them has been due."""
+    """The time for which the oldest of these tasks has been due."""
 
 
 class TaskRows:
-    """The queue as one process sees it; `holder` names that process in the rows."""
+    """One process's access to the task queue. `holder` identifies the process in the tasks that it claims."""
 
     def __init__(self, pool: MetadataPool, holder: str) -> None:
         self._pool = pool
         self._holder = holder
 
     async def enqueue(self, items: Sequence[NewTask]) -> None:
-        """All or none. In a transaction of somebody else: `task_enqueue.enqueue`, or its SQL."""
+        """Enqueue tasks atomically. Within an existing transaction, use `task_enqueue.enqueue` or its SQL instead."""
         if items:
             await self._pool.transaction(lambda connection: enqueue(connection, items), what="tasks")
 
@@ -195,9 +195,9 @@ class TaskRows:
     async def claim(
         self, kind: str, limit: int, lease_seconds: float, settle_seconds: float = 0.0, total: int | None = None
     ) -> list[ClaimedTask]:
-        """Tasks that have been due for `settle_seconds`, by priority, the longest waiting first.
+        """Claim up to `limit` tasks that have been due for `settle_seconds`, by priority and then oldest first.
 
-        `total`: how many of the kind may run at once in all processes together.
+        `total` limits the number of tasks of this kind that run concurrently across all processes.
         """
         parameters = {
             "holder": self._holder,
@@ -215,11 +215,11 @@ class TaskRows:
         return sorted((ClaimedTask(*row) for row in rows), key=lambda task: (task.priority, task.id))
 
     async def kinds_with_tasks(self, kinds: Sequence[str]) -> set[str]:
-        """Those of `kinds` of which there are tasks, due or not."""
+        """Return the subset of `kinds` that have live tasks, whether due or not."""
         return {row[0] for row in await self._pool.fetch(KINDS_WITH_TASKS, {"kinds": TextArray(kinds)})}
 
     async def renew(self, tasks: Sequence[ClaimedTask], lease_seconds: float) -> set[int]:
-        """The ids of those that are still this process's, for another `lease_seconds`; the others were lost."""
+        """Extend the tasks' leases by `lease_seconds` from now, and return the ids that this process still holds."""
         parameters = {
             "ids": Int8Array([task.id for task in tasks]),
             "attempts": Int8Array([task.attempts for task in tasks]),
@@ -228,9 +228,9 @@ class TaskRows:
         return {row[0] for row in await self._pool.fetch(RENEW, parameters)}
 
     async def complete(self, task: ClaimedTask) -> bool:
-        """False where the task was lost: its lease was over and somebody else claimed it, or a person discarded it.
+        """Delete a finished task, or make it due again if it was enqueued again while it ran.
 
-        One that was enqueued again meanwhile is due again.
+        Return False if the task was lost, because another worker claimed it or an operator discarded it.
         """
         parameters = {"id": task.id, "attempts": task.attempts, "changed": task.changed}
         # Two statements, since each sees a change that comes before it: one of both finds the row unless it was lost.
@@ -239,7 +239,10 @@ class TaskRows:
     async def fail(
         self, task: ClaimedTask, error: str, retry_seconds: float | None, *, priority: int | None = None
     ) -> bool:
-        """`retry_seconds` None: the task is dead. `priority` None: as it was. False where it was lost."""
+        """Record a failure and schedule a retry. Return False if the task was lost.
+
+        If `retry_seconds` is None, the task is marked dead. If `priority` is None, the priority is unchanged.
+        """
         parameters = {
             "id": task.id,
             "attempts": task.attempts,

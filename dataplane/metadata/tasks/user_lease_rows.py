@@ -1,8 +1,8 @@
-"""Leases of users' own programs: one holder a name and bucket, for a time, and writes that only the holder can do.
+"""Time-limited leases for client applications, with one holder per bucket and name, and writes fenced by them.
 
-The database's clock decides. A fenced write and an acquisition exclude each other by an advisory lock, which lets a
-waiting acquisition in before later writes. Renewals take no lock, nor does asking for a lease that somebody has.
-Must not know: who may have a lease.
+Expiry uses the database's clock. Fenced writes and acquisitions exclude each other through an advisory lock, which
+admits a waiting acquisition before later writes. Renewals take no lock, and neither do requests for a lease that is
+already held.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ from dataplane.metadata.database.tables import USER_LEASE, statement
 Result = TypeVar("Result")
 
 MAX_HELD: Final = 10_000
-"""Leases of a bucket that are held at the same time. More are possible while several are acquired at once."""
+"""The maximum number of leases held at once in a bucket. Concurrent acquisitions can exceed it."""
 KEPT_SECONDS: Final = 3600.0
-"""How long a row stays after its end. Later ones have greater tokens even if a clock is set back by as much."""
+"""The time for which an expired row is retained. Tokens still increase if the clock is set back by that much."""
 FORGOTTEN: Final = 4
-"""Old rows that go with each acquisition: more than come."""
+"""The number of old rows deleted with each acquisition, so that rows are removed faster than they are added."""
 ACQUISITIONS_AT_ONCE: Final = 2
-"""Of a process: they may have to wait for writes, and hold connections meanwhile."""
+"""The limit on concurrent acquisitions per process. Each holds a connection while it waits for fenced writes."""
 MAX_WAITING: Final = 1024
 
 _NAMED = "bucket_id = %(bucket_id)s::bigint AND name = %(name)s::text"
@@ -105,7 +105,7 @@ class UserLease:
 
 
 class UserLeases:
-    """Of the database behind `pool`. All methods raise `Overloaded` and `MetadataUnavailable`."""
+    """Manages the leases of client applications. All methods can raise `Overloaded` and `MetadataUnavailable`."""
 
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
@@ -115,9 +115,9 @@ class UserLeases:
     async def acquire(
         self, bucket: BucketRecord, name: str, owner: str, ttl_seconds: float, attempt: str = ""
     ) -> UserLease:
-        """With a greater token than any holder had before. Again with the same `attempt` it answers the same.
+        """Acquire a lease with a higher token than any previous holder had.
 
-        Raises `LeaseHeld`, `QuotaExceeded`.
+        Repeating the call with the same `attempt` returns the same lease. Raises `LeaseHeld` or `QuotaExceeded`.
         """
         parameters = {
             "bucket_id": bucket.id,
@@ -148,18 +148,18 @@ class UserLeases:
         return await self._alone(lambda: self._pool.transaction(take, what=f"the lease {name!r}"))
 
     async def renew(self, bucket: BucketRecord, fence: Fence, ttl_seconds: float) -> UserLease:
-        """From now on for so long. Raises `LeaseLost`."""
+        """Extend a lease to `ttl_seconds` from now. Raises `LeaseLost` if it is no longer held."""
         rows = await self._pool.fetch(RENEW, {**fence_parameters(bucket.id, fence), "ttl_seconds": ttl_seconds})
         if not rows:
             raise LeaseLost(fence.lease, fence.token)
         return UserLease(fence.lease, *rows[0])
 
     async def release(self, bucket: BucketRecord, fence: Fence) -> None:
-        """Does nothing where the lease is over already."""
+        """Release a lease. Do nothing if it has already ended."""
         await self._pool.execute(RELEASE, fence_parameters(bucket.id, fence))
 
     async def held(self, bucket: BucketRecord, *, prefix: str, after: str, limit: int) -> list[UserLease]:
-        """Those that are held now, by name."""
+        """Return a page of the leases that are currently held, ordered by name."""
         parameters = {"bucket_id": bucket.id, "prefix": prefix, "after": after, "limit": limit}
         rows = await self._pool.read(LIST_HELD, parameters)
         return [UserLease(*row) for row in rows]
@@ -176,7 +176,7 @@ class UserLeases:
 
 
 def _same(name: str, attempt: str, row: Sequence[Any] | None) -> UserLease | None:
-    """The lease that `attempt` has acquired before. None: it can be acquired. Raises `LeaseHeld`."""
+    """Return the lease if `attempt` already acquired it, or None if it is free. Otherwise raise `LeaseHeld`."""
     if row is None:
         return None
     *lease, last_attempt, seconds_left = row
@@ -188,7 +188,7 @@ def _same(name: str, attempt: str, row: Sequence[Any] | None) -> UserLease | Non
 
 
 async def require_fence(connection: Connection, bucket_id: int, fence: Fence) -> None:
-    """In the transaction that writes: until it ends, nobody else can acquire the lease. Raises `LeaseLost`."""
+    """Check that a lease is held, and block its acquisition until the transaction ends. Raises `LeaseLost`."""
     parameters = fence_parameters(bucket_id, fence)
     async with connection.pipeline():
         await connection.execute(SHARE_LEASE, parameters)

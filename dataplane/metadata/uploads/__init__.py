@@ -1,1 +1,1 @@
-"""Rows of multipart uploads."""
+"""Database access for multipart uploads."""

@@ -1,7 +1,7 @@
-"""Multipart uploads: created, filled part by part, then completed into a version in one transaction, or aborted.
+"""Creates multipart uploads, stores their parts, and completes or aborts them in one transaction.
 
-The rows are the truth about what may be completed; the pure rules (order, sizes, the ETag of the whole) are the
-engine's. A completed upload keeps its row for a while, so that a repeated completion gets the same answer.
+The rows determine which parts can be completed. The engine checks part order and sizes and computes the ETag. A
+completed upload's row is retained for a while, so that a repeated completion receives the same response.
 """
 
 from __future__ import annotations
@@ -206,7 +206,7 @@ async def create_upload(
 
 
 def read_upload(bucket_id: int, row: Sequence[Any]) -> UploadRecord:
-    """`row` is UPLOAD_FIELDS."""
+    """Build an `UploadRecord` from a row of UPLOAD_FIELDS."""
     upload_id, key, created, algorithm, kind = row[:5]
     return UploadRecord(
         upload_id,
@@ -235,7 +235,7 @@ async def put_part(
     shared: bool,
     owed_shards: Sequence[int] = (),
 ) -> PartRecord:
-    """Inside a transaction. A part of the same number is replaced and its blob given back."""
+    """Store a part in the caller's transaction. A part with the same number is replaced and its blob released."""
     upload_row_id = (await _hold_open(connection, bucket, upload_id))[0]
     if shared:
         await share_blobs(connection, [part.blob.id])
@@ -271,11 +271,11 @@ async def list_parts(pool: MetadataPool, bucket: BucketRecord, upload_id: str, *
 async def complete_upload(
     connection: Connection, bucket: BucketRecord, upload_id: str, new: NewVersion, conditions: WriteConditions
 ) -> Committed:
-    """Inside a transaction: the named parts become a version, the others are given back.
+    """Commit the listed parts as a version and release the others. Must be called inside a transaction.
 
-    A completion that is repeated needs no parts: the caller cannot list them any more.
-    Raises InvalidPart where a part is not (or no longer) the one that `new` was computed from, ChangedSince where the
-    conditions hold of something that was written since the upload began.
+    A repeated completion needs no parts, because the caller can no longer list them. Raises InvalidPart if a part
+    differs from the one that `new` was computed from, and ChangedSince if the conditions match an object that was
+    written after the upload began.
     """
     held = await hold_key(connection, bucket, new.key, original_of(conditions) or NULL_VERSION)
     upload_row_id, key, completed, result_version_id, result_etag, begun = await _hold(connection, bucket, upload_id)
@@ -319,7 +319,7 @@ async def complete_upload(
 
 
 async def abort_upload(connection: Connection, bucket: BucketRecord, upload_id: str) -> None:
-    """Inside a transaction."""
+    """Delete an open upload and release its parts. Must be called inside a transaction."""
     upload_row_id = (await _hold_open(connection, bucket, upload_id))[0]
     await connection.execute(RELEASE_UPLOAD_PARTS, {"upload_row_id": upload_row_id, "kept_numbers": Int8Array([])})
     await connection.execute(DROP_UPLOAD, {"upload_row_id": upload_row_id})

@@ -1,4 +1,4 @@
-"""Listing the uploads in progress of a bucket: keys ascending, within a key the oldest first."""
+"""Lists a bucket's multipart uploads in progress, ordered by key and then oldest first."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ async def list_uploads(
     after_upload_id: str | None,
     limit: int,
 ) -> UploadPage:
-    """Without `after_upload_id` the page begins after all uploads of `after_key`."""
+    """Return a page of uploads. Without `after_upload_id`, it begins after all uploads of `after_key`."""
     if limit <= 0 or "\0" in prefix:
         return UploadPage((), (), None, None)
     if "\0" in delimiter:

@@ -1,7 +1,7 @@
-"""Uploads that nobody will finish: abandoned ones, those of a retired bucket, and what is remembered of completed ones.
+"""Cleans up abandoned multipart uploads, the uploads of deleted buckets and the records of completed uploads.
 
-Each upload ends in a transaction of its own, however many parts it has: nothing is held for long, and a crash leaves
-the rest for the next time. Must not know why an upload counts as abandoned after so long.
+Each upload is aborted in its own transaction, regardless of its number of parts. Locks are therefore brief, and a crash
+leaves the remaining uploads for the next run.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class UploadUpkeep:
         self._pool = pool
 
     async def old_uploads(self, *, idle_seconds: float, after: OldUpload | None, limit: int) -> list[OldUpload]:
-        """Uploads in progress that were begun so long ago, the oldest first."""
+        """Return a page of open uploads that were started more than `idle_seconds` ago, oldest first."""
         parameters = {
             "idle_seconds": idle_seconds,
             "after_created": after.created if after else None,
@@ -71,7 +71,10 @@ class UploadUpkeep:
         return [OldUpload(*row) for row in await self._pool.read(OLD_UPLOADS, parameters)]
 
     async def abort_if_idle(self, lease: Lease, upload: OldUpload, *, idle_seconds: float) -> bool:
-        """False where a part came in that time, or the upload ended otherwise. Raises `LeaseLostError`."""
+        """Abort an upload unless it received a part within `idle_seconds` or has already ended.
+
+        Return whether it was aborted. Raises `LeaseLostError`.
+        """
         return await write_under(
             self._pool,
             lease,
@@ -80,20 +83,20 @@ class UploadUpkeep:
         )
 
     async def abort(self, lease: Lease, upload_row_id: int) -> bool:
-        """False where the upload has ended otherwise. Raises `LeaseLostError`."""
+        """Abort an upload for a lifecycle rule. Return False if it has already ended. Raises `LeaseLostError`."""
         return await write_under(
             self._pool, lease, partial(_abort, upload_row_id=upload_row_id), what="an upload that a rule aborts"
         )
 
     async def abort_of_retired(self, bucket_id: int, *, limit: int) -> int:
-        """Aborts up to `limit` uploads of a bucket that is deleted; 0: there are none (or it is not deleted)."""
+        """Abort up to `limit` uploads of a deleted bucket and return their number, which is 0 for a live bucket."""
         rows = await self._pool.read(UPLOADS_OF_RETIRED, {"bucket_id": bucket_id, "limit": limit})
         for (row_id,) in rows:
             await self._pool.transaction(partial(_abort, upload_row_id=row_id), what=f"uploads of bucket {bucket_id}")
         return len(rows)
 
     async def forget_finished(self, lease: Lease, *, older_than_seconds: float, limit: int) -> int:
-        """Drops what is remembered of completed uploads; how many rows went. Raises `LeaseLostError`."""
+        """Delete old records of completed uploads and return their number. Raises `LeaseLostError`."""
 
         async def forget(connection: Connection) -> int:
             cursor = await connection.execute(

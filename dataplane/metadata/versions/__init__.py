@@ -1,1 +1,1 @@
-"""Rows of object versions: written, found, changed, removed."""
+"""Writes, looks up, updates and deletes the rows of object versions."""

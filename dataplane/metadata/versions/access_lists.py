@@ -1,4 +1,4 @@
-"""The ACL of a version: replaced as a whole, with a journal row."""
+"""Replaces the ACL of a version and records the change in the journal."""
 
 from __future__ import annotations
 
@@ -12,6 +12,10 @@ SET_ACL = change_row("acl = %(acl)s::text", JournalKind.ACL)
 
 
 async def put_acl(connection: Connection, bucket: BucketRecord, version: ObjectVersion, acl: str) -> None:
-    """Inside a transaction. Who may was judged by `version`: another one in its place may belong to somebody else."""
+    """Replace a version's ACL. Must be called inside a transaction.
+
+    The request was authorized against `version`, so this fails if it has been replaced. The new one may have another
+    owner.
+    """
     held = await hold_key(connection, bucket, version.key, version.version_id)
     await connection.execute(SET_ACL, {"row_id": require_same(held, version).id, "acl": acl or None})

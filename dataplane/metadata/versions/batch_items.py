@@ -1,6 +1,6 @@
-"""Puts as columns: what the batched statements are given for each item, and how they unfold it.
+"""Converts a batch of puts to one array parameter per column, and builds the SQL that unnests them.
 
-Shared by the batches of `hot_put.py` and `hot_version.py`. Must not know statements.
+It is shared by `put_batch.py` and `put_batch_versioned.py`.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from dataplane.metadata.versions.rows import json_or_none, other_headers, storag
 
 
 class Refusal(enum.Enum):
-    """Why the hot path did not take a put. Nothing was written for it."""
+    """The reason why a batch could not handle an item. Nothing was written for that item."""
 
     BUCKET = "the bucket is not an unversioned one"
     ROW = "what the key holds needs a transaction of its own"
@@ -42,7 +42,7 @@ ITEM_TYPES = {
 
 
 def unnest_items(types: Mapping[str, str]) -> str:
-    """`unnest` in the select list goes item by item; in FROM it would first copy every body aside."""
+    """Return a select list that unnests the arrays row by row. In FROM, `unnest` would first copy every body."""
     sent = {name: "text" if kind == "jsonb" else kind for name, kind in types.items()}
     return ", ".join(f"unnest(%({name})s::{kind}[]) AS {name}" for name, kind in sent.items())
 
@@ -60,7 +60,7 @@ def weight_bytes(new: NewVersion) -> int:
 
 
 def item_parameters(items: Sequence[NewVersion]) -> dict[str, PgArray]:
-    """By ITEM_TYPES but the blob, and the distinct buckets."""
+    """Return an array for each column of ITEM_TYPES except `blob_id`, and one of the distinct bucket ids."""
     attributes = [item.attributes for item in items]
     checksums = [item.checksum for item in items]
     seals = [_inline_seal(item) for item in items]
@@ -89,6 +89,6 @@ def _inline_seal(item: NewVersion) -> Encryption | None:
 
 
 def item_blob_parameters(items: Sequence[NewVersion]) -> dict[str, PgArray]:
-    """The blob of each item, and the columns of the blobs that there are."""
+    """Return the array of the items' blob ids, and the column arrays of the blobs themselves."""
     blob_ids = UuidArray([item.blob.id if item.blob is not None else None for item in items])
     return {"blob_id": blob_ids} | blob_parameters([item.blob for item in items if item.blob is not None])

@@ -1,17 +1,17 @@
-"""Tokens of clients, who may send the same request again: it happens once. Old ones go with each new one."""
+"""Expires the idempotency tokens that let clients retry requests. Each new token deletes some old ones."""
 
 from __future__ import annotations
 
 from dataplane.metadata.database.tables import Statement, statement
 
 TOKEN_SECONDS = 86_400.0
-"""How long a token is known at the least. Clients try again within minutes."""
+"""The minimum time for which a token is stored. Clients retry within minutes."""
 TOKENS_FORGOTTEN = 4
-"""Old tokens that go with each new one: more than come, so that their number is that of a day's requests."""
+"""The number of expired tokens deleted per new token, which limits the table to about one day of requests."""
 
 
 def forgetting(table: str) -> Statement:
-    """Of a table of tokens by bucket; `older_than_seconds` and `limit` are parameters."""
+    """Return the statement that deletes up to `limit` tokens older than `older_than_seconds` from `table`."""
     return statement(
         f"""
         DELETE FROM {table} WHERE (bucket_id, token) IN (

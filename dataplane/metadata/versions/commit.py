@@ -1,6 +1,7 @@
-"""Committing a version in a transaction of its own: conditional, versioned, suspended, locked, shared, in parts.
+"""Commits a version in its own transaction.
 
-Plain puts into unversioned buckets go by `hot_put.py`. Must not know uploads: `multipart.py` moves their parts in.
+This path supports conditions, all versioning states, Object Lock, shared blobs and parts. Plain puts are batched by
+`put_batch.py` and `put_batch_versioned.py`. `multipart.py` moves in the parts of uploads.
 """
 
 from __future__ import annotations
@@ -140,7 +141,7 @@ ADD_PARTS = statement(
 
 @dataclass(frozen=True, slots=True)
 class Placing:
-    """Where a new row goes among those of its key."""
+    """A new version row and the existing rows of its key that it removes or makes noncurrent."""
 
     version_id: str
     removed: tuple[HeldRow, ...]
@@ -148,13 +149,15 @@ class Placing:
     journal_kind: JournalKind
     columns: Mapping[str, Any] = field(default_factory=dict)
     is_current: bool = True
-    """False for a replica that is older than what is there."""
+    """Whether the row becomes current. This is False for a replica or import older than the current version."""
 
 
 def place(held: HeldKey, kind: JournalKind, columns: Mapping[str, Any], conditions: WriteConditions) -> Placing:
-    """Versioned buckets push the current version back; the others replace the null version.
+    """Decide how a new version fits among the existing versions of its key.
 
-    For a replica `held` was asked for with its id. Raises `PreconditionFailed` where that is there already.
+    With versioning enabled, the current version becomes noncurrent. Otherwise the null version is replaced. For a
+    replica, `held` must have been locked with the replica's id, and `PreconditionFailed` is raised if it already
+    exists.
     """
     created = held.now
     current = held.current
@@ -185,7 +188,7 @@ def place(held: HeldKey, kind: JournalKind, columns: Mapping[str, Any], conditio
 
 
 async def write(connection: Connection, held: HeldKey, placing: Placing) -> int:
-    """Writes the row and gives back what it replaces. The id of the new row. Raises RacedError."""
+    """Insert the new row, release what it replaces and return its id. Raises RacedError if a concurrent put won."""
     parameters = {
         **_NO_CONTENT,
         **placing.columns,
@@ -208,7 +211,7 @@ async def write(connection: Connection, held: HeldKey, placing: Placing) -> int:
 
 
 async def release_content(connection: Connection, removed: Sequence[HeldRow]) -> None:
-    """Gives back the references of rows that were removed in this transaction."""
+    """Release the blob references of rows that were deleted in this transaction."""
     blob_ids = [row.blob_id for row in removed if row.blob_id is not None]
     if blob_ids:
         await connection.execute(RELEASE_BLOBS, {"blob_ids": UuidArray(blob_ids)})
@@ -228,7 +231,7 @@ _NO_CONTENT: dict[str, Any] = dict.fromkeys(_FRESH_TYPES) | {
 async def commit_version(
     connection: Connection, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions
 ) -> Committed:
-    """The whole of a put that is not plain, inside a transaction."""
+    """Check the conditions of an unbatched put and write its version. Must be called inside a transaction."""
     held = await hold_key(connection, bucket, new.key, original_of(conditions) or NULL_VERSION)
     await require_guards(connection, held.bucket_id, held.current, conditions)
     require(held, conditions)
@@ -277,7 +280,7 @@ def content_columns(new: NewVersion) -> dict[str, Any]:
 
 
 async def _refer(connection: Connection, new: NewVersion, replaced: Sequence[HeldRow]) -> None:
-    """The references that the new row, or its parts, will be. Raises OperationAborted."""
+    """Add the blob references of the new version or its parts. Raises OperationAborted if a shared blob is gone."""
     blobs: list[BlobRecord] = [new.blob] if new.blob is not None else [part.blob for part in new.parts]
     if not blobs:
         return

@@ -1,4 +1,4 @@
-"""Whether the conditions of a write hold against the version that is there. Pure."""
+"""Evaluates the preconditions of a write against the existing version."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ ANY_ETAG = "*"
 def require_for_write(
     conditions: WriteConditions, key: str, *, exists: bool, etag: str, created: datetime | None, size: int
 ) -> None:
-    """Raises PreconditionFailed, or NoSuchKey where If-Match meets nothing. A delete marker is nothing."""
+    """Check the preconditions of a put.
+
+    Raises PreconditionFailed, or NoSuchKey if If-Match finds no object. A delete marker counts as no object.
+    """
     if not exists:
         if conditions.if_match is not None:
             raise NoSuchKey(key)
@@ -24,7 +27,7 @@ def require_for_write(
 
 
 def require_match(conditions: WriteConditions, *, etag: str, created: datetime | None, size: int) -> None:
-    """The conditions that compare with what is there."""
+    """Raise PreconditionFailed unless the version has the expected ETag, modification time and size."""
     if conditions.if_match is not None and conditions.if_match not in (ANY_ETAG, etag):
         raise PreconditionFailed("If-Match")
     expected = conditions.if_match_last_modified
@@ -38,7 +41,10 @@ def require_match(conditions: WriteConditions, *, etag: str, created: datetime |
 def require_for_rename(
     conditions: ReadConditions, *, exists: bool, etag: str = "", created: datetime | None = None
 ) -> None:
-    """Of what has the new key already; as for reads, ETags outweigh dates. Raises PreconditionFailed."""
+    """Check a rename's preconditions against the object at the destination key.
+
+    As for reads, ETag conditions take precedence over dates. Raises PreconditionFailed.
+    """
     changed = None if created is None else created.replace(microsecond=0)
     since, until = conditions.if_modified_since, conditions.if_unmodified_since
     if conditions.if_match is not None:

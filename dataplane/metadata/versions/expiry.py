@@ -1,7 +1,7 @@
-"""Versions for lifecycle rules: page by page with all that a rule looks at, and their end if nothing changed since.
+"""Pages through versions for lifecycle rules, and expires or transitions those that have not changed since.
 
-Between the look and the delete a client may replace, tag or restore an object. So every delete names the version as it
-was seen, and its transaction looks again under the key's lock. Must not know: rules.
+A client may replace, tag or restore an object between the scan and the delete. Each change therefore identifies the
+version as it was scanned, and its transaction checks that again under the key's lock.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ SET_STORAGE_CLASS = change_row("storage_class = %(storage_class)s::text", Journa
 class SeenVersion:
     row_id: int
     change: int
-    """Of its last change: replaced or tagged anew it has another one."""
+    """The journal id of the version's last change. Replacing or tagging the version changes it."""
     key: str
     version_id: str
     is_current: bool
@@ -84,29 +84,29 @@ class SeenVersion:
     tags: Mapping[str, str] | None
     storage_class: str | None
     is_protected: bool
-    """Object lock forbids to remove it."""
+    """Whether Object Lock forbids deleting the version."""
     is_alone: bool
-    """A delete marker that hides nothing."""
+    """Whether this is a delete marker with no other versions of its key."""
     is_unreplicated: bool = False
-    """It is pending or has failed, provided that a replication rule covers it."""
+    """Whether replication is pending or has failed. This is meaningful only if a replication rule applies."""
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """What is to be done to a version. `for_good` removes this very one; else it is a delete of its key."""
+    """A lifecycle action. With `for_good`, it deletes this version permanently. Otherwise it deletes the key."""
 
     seen: SeenVersion
     for_good: bool = False
     storage_class: str = ""
-    """Where it is set the version stays, with this label."""
+    """The target storage class of a transition. If it is set, the version is relabeled instead of deleted."""
 
 
 class Outcome(enum.Enum):
     DONE = "done"
     CHANGED = "changed"
-    """The version is not any more what was seen: nothing was done."""
+    """Nothing was done, because the version has changed since it was scanned."""
     LOCKED = "locked"
-    """Object lock forbids it."""
+    """Nothing was done, because Object Lock protects the version."""
 
 
 class ExpiryRows:
@@ -114,18 +114,18 @@ class ExpiryRows:
         self._pool = pool
 
     async def now(self) -> datetime:
-        """The database's clock, by which versions and uploads are dated."""
+        """Return the time on the database's clock, which dates versions and uploads."""
         return await self._pool.now()
 
     async def versions(self, bucket_id: int, *, prefix: str, place: Place | None, limit: int) -> list[SeenVersion]:
-        """The versions after `place`, keys ascending, of one key the newest first. Empty at the end."""
+        """Return the versions after `place`, by key and then newest first, or an empty list at the end."""
         parameters = page_parameters(bucket_id, prefix, place, limit)
         return [SeenVersion(*row) for row in await self._pool.read(SEEN_VERSIONS, parameters, timed_as=DATABASE_LIST)]
 
     async def change(self, lease: Lease, bucket: BucketRecord, changes: Sequence[Change]) -> list[Outcome]:
-        """All in one transaction, an outcome a change, in order.
+        """Apply the changes in one transaction and return one outcome for each, in order.
 
-        Raises NoSuchBucket, OperationAborted, `LeaseLostError`; nothing was done then.
+        Raises NoSuchBucket, OperationAborted or `LeaseLostError`, in which case nothing was changed.
         """
 
         async def work(connection: Connection) -> list[Outcome]:

@@ -1,6 +1,6 @@
-"""Conditions of the native API inside the transaction that writes: on version and metadata, and puts that happen once.
+"""Checks the native API's version, metadata and lease conditions and idempotency tokens in a write transaction.
 
-Under the key's lock two puts with one token come one after the other; with different keys the token's row decides.
+The key's lock serializes two puts with the same token. If their keys differ, the token's row decides which one wins.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ FORGET_PUTS = forgetting(PUT_TOKEN)
 
 
 async def former_put(pool: MetadataPool, bucket: BucketRecord, token: PutToken) -> FormerPut | None:
-    """Raises `TokenReused` where the token was another request's."""
+    """Return the result of an earlier put with this token, or None. Raises `TokenReused` if the request differed."""
     rows = await pool.read(PUT_OF_TOKEN, {"bucket_id": bucket.id, "token": token.token})
     return _former(token, rows[0]) if rows else None
 
@@ -44,8 +44,10 @@ async def former_put(pool: MetadataPool, bucket: BucketRecord, token: PutToken) 
 async def require_guards(
     connection: Connection, bucket_id: int, row: HeldRow | None, conditions: WriteConditions
 ) -> None:
-    """`row`: what is overwritten or deleted. Raises `PreconditionFailed`, `TokenReused`, `PutBefore`,
-    `LeaseLost`."""
+    """Check the native API's conditions against `row`, the version that is being overwritten or deleted.
+
+    Raises `PreconditionFailed`, `TokenReused`, `PutBefore` or `LeaseLost`.
+    """
     if not isinstance(conditions, Guards):
         return
     if conditions.token is not None:
@@ -69,7 +71,7 @@ async def require_guards(
 
 
 async def keep_put(connection: Connection, new: NewVersion, conditions: WriteConditions, committed: Committed) -> None:
-    """Must follow the write, in its transaction."""
+    """Store the put's result under its idempotency token, if any. Call this after the write, in its transaction."""
     if not isinstance(conditions, Guards) or conditions.token is None:
         return
     kept = {

@@ -1,8 +1,8 @@
-"""The value of `x-anvil-import-of`, which `anvil import s3` writes and the gateway reads. Pure.
+"""Formats and parses the `x-anvil-import-of` header, which `anvil import s3` sends to the gateway.
 
 Format: `id=ID&created=TIME[&current=TIME/ETAG][&replaces=TIME/ETAG][&default-retention=skip][&noncurrent=true]`,
-encoded as a query string, with ISO 8601 times. Nodes of earlier releases accept only a bare version id, so they refuse
-this form by name instead of ignoring its conditions. Unknown fields are refused for the same reason.
+encoded as a query string, with ISO 8601 times. Nodes of earlier releases accept only a bare version id, so they reject
+this form instead of ignoring its conditions. Unknown fields are rejected for the same reason.
 """
 
 from __future__ import annotations

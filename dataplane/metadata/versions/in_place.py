@@ -1,4 +1,4 @@
-"""Changes to a version that stays where it is: the row to change, and the statement that also writes the journal."""
+"""Helpers for updating a version in place, which find its row and build an update that also writes the journal."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.key_lock import HeldKey, HeldRow
 
 REPLICATED_CHANGES = frozenset((JournalKind.TAGS, JournalKind.NO_TAGS, JournalKind.LOCK, JournalKind.ACL))
-"""The changes that replicas follow."""
+"""The kinds of in-place changes that are propagated to replicas."""
 PENDING_AGAIN = f"""
     replication = CASE replication WHEN '{ReplicationStatus.COMPLETED}' THEN '{ReplicationStatus.PENDING}'
         ELSE replication END
@@ -34,7 +34,10 @@ def change_row(assignments: str, kind: JournalKind) -> Statement:
 
 
 def require_object(held: HeldKey, version_id: str | None) -> HeldRow:
-    """The named version, or the current one. Raises NoSuchKey, NoSuchVersion, MarkerNotAllowed, InvalidArgument."""
+    """Return the row of the given version, or of the current one if `version_id` is None.
+
+    Raises NoSuchKey, NoSuchVersion, MarkerNotAllowed or InvalidArgument.
+    """
     row = held.current if version_id is None else held.version(version_id)
     if row is None:
         if version_id and held.versioning is Versioning.UNVERSIONED:
@@ -48,7 +51,7 @@ def require_object(held: HeldKey, version_id: str | None) -> HeldRow:
 
 
 def require_same(held: HeldKey, version: ObjectVersion) -> HeldRow:
-    """The row of a version that was looked up. Raises OperationAborted where another one took its place since."""
+    """Return the row of a version that was looked up earlier. Raises OperationAborted if it is gone or replaced."""
     row = held.version(version.version_id)
     if row is None or row.created != version.last_modified:
         raise OperationAborted(f"the key {version.key!r}")

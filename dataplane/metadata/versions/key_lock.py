@@ -1,7 +1,7 @@
-"""The way into a transaction on one key: everybody else out, then the bucket's state and the rows as they are now.
+"""Starts a transaction on one key by locking it and then reading the bucket's state and the key's rows.
 
-A hot put does not take the key's lock (its statement is atomic by itself, and only unversioned buckets have hot puts):
-against it the rows found here are locked, and an insert can find its place taken.
+Batched puts into unversioned buckets are single atomic statements and do not take the key's lock. The rows read here
+are locked against them, but an insert can still find that such a put came first.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from dataplane.metadata.models import BucketStateRow, ObjectVersionRow
 from dataplane.metadata.versions.rows import DEFAULT_RETENTION_FIELDS, read_default_retention
 
 TICK = timedelta(microseconds=1)
-"""By how much a version is younger than its predecessor at least: `created` orders the versions of a key."""
+"""The minimum time between consecutive versions of a key, so that `created` orders them."""
 
 _HELD_FIELDS = (
     "id",
@@ -86,11 +86,11 @@ class HeldRow:
     change: int
 
     def is_protected(self, now: datetime, *, bypass_governance: bool) -> bool:
-        """Whether object lock forbids to remove it."""
+        """Return whether Object Lock forbids deleting this version."""
         return bool(self.legal_hold) or self.is_retained(now, bypass_governance=bypass_governance)
 
     def is_retained(self, now: datetime, *, bypass_governance: bool) -> bool:
-        """Whether its retention still binds the caller. Only GOVERNANCE gives way to the bypass."""
+        """Return whether the retention still applies to the caller. Only GOVERNANCE mode can be bypassed."""
         if self.retain_until is None or self.retain_until <= now:
             return False
         return not (bypass_governance and self.lock_mode == LockMode.GOVERNANCE)
@@ -98,7 +98,7 @@ class HeldRow:
 
 @dataclass(frozen=True, slots=True)
 class HeldKey:
-    """A key under its lock. `now` is the database's clock."""
+    """A locked key, with its bucket's state and its relevant rows. `now` is the database's time."""
 
     bucket_id: int
     key: str
@@ -117,17 +117,20 @@ class HeldKey:
         return self.version(NULL_VERSION)
 
     def require_removable(self, row: HeldRow, *, bypass_governance: bool = False) -> None:
-        """Raises ObjectLocked."""
+        """Raise ObjectLocked if a legal hold or a retention protects `row`."""
         if row.is_protected(self.now, bypass_governance=bypass_governance):
             raise ObjectLocked(self.key, row.version_id)
 
     def version(self, version_id: str) -> HeldRow | None:
-        """A row that was asked for by `hold_key`: the current, the null or the named version."""
+        """Return the row with this id, or None. `hold_key` loads only the current, null and requested versions."""
         return next((row for row in self.rows if row.version_id == version_id), None)
 
 
 async def hold_key(connection: Connection, bucket: BucketRecord, key: str, version_id: str = NULL_VERSION) -> HeldKey:
-    """Inside a transaction, before anything else. Raises NoSuchBucket."""
+    """Lock a key and load its current, null and requested versions.
+
+    Call this first in a transaction. Raises NoSuchBucket.
+    """
     parameters = {"bucket_id": bucket.id, "key": key, "version_id": version_id}
     # Each statement has a snapshot of its own, so those after the lock see what its last holder did.
     async with connection.pipeline():

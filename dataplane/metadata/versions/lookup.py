@@ -1,6 +1,6 @@
-"""Reading versions: a batch of lookups is one statement that brings version, blob and inline body together.
+"""Looks up object versions. One statement fetches the versions, blobs and inline bodies for a whole batch.
 
-Must not know conditions, markers' meaning or bodies: it returns what the rows say.
+The caller evaluates conditions and interprets delete markers.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from dataplane.metrics import DATABASE_LOOKUP
 
 @dataclass(frozen=True, slots=True)
 class Lookup:
-    """Which version, and how much of it. Without `content` neither the inline body nor the parts are read."""
+    """A request to look up a key. If `content` is false, neither the inline body nor the parts are read."""
 
     bucket_id: int
     key: str
@@ -48,16 +48,17 @@ _BLOB = f"""
 
 
 def _versioned(bucket_id: str) -> str:
-    """True where the null version `v` lies in a bucket that has versioning now: S3 names it there. Else false or NULL.
+    """Return SQL that is true if `v` is the null version in a versioned bucket, and otherwise false or NULL.
 
-    Of other versions it is not asked. A scalar subquery is one probe of the primary key, never a hash of all buckets.
+    S3 reports the null version's id in such buckets. The state is not read for other versions. A scalar subquery is
+    always one primary key probe, never a hash of all buckets.
     """
     state = f"(SELECT versioning <> 0 FROM {BUCKET_STATE} WHERE bucket_id = {bucket_id})"
     return f"CASE WHEN v.version_id = '' THEN {state} END"
 
 
 def version_query(condition: str, *, more_columns: str = "", more_joins: str = "") -> str:
-    """Of one version, `v`; its rows are what `read_row` takes, and `more_columns`."""
+    """Return the query for one version `v`. It selects the columns that `read_row` expects, then `more_columns`."""
     return f"""
         SELECT {_versioned("%(bucket_id)s::bigint")},
             {columns(ObjectVersionRow, *_WITHOUT_BODY, prefix="v.")}, CASE WHEN %(content)s::boolean THEN v.body END,
@@ -114,7 +115,7 @@ PARTS = statement(
 
 
 def is_whole(found: ObjectVersion) -> bool:
-    """False for a version in parts that was replaced between the reading of its row and of its parts."""
+    """Return False if a multipart version was replaced between the queries for its row and for its parts."""
     return found.blob is not None or found.inline is not None or len(found.parts) == found.part_count
 
 
@@ -124,7 +125,7 @@ def read_row(item: Lookup, row: Sequence[Any]) -> ObjectVersion:
 
 
 async def current_batch(pool: MetadataPool, batch: Sequence[Lookup]) -> list[ObjectVersion | None]:
-    """The current version of each key, in order; None where the key has none."""
+    """Return the current version of each key in input order, with None for keys that have none."""
     found: list[ObjectVersion | None] = [None] * len(batch)
     if len(batch) == 1:
         [item] = batch
@@ -147,7 +148,7 @@ async def current_batch(pool: MetadataPool, batch: Sequence[Lookup]) -> list[Obj
 
 
 async def version(pool: MetadataPool, item: Lookup, version_id: str) -> ObjectVersion | None:
-    """The named version, current or not; "" is the null version."""
+    """Return the version with the given id, current or not, or None. The id "" denotes the null version."""
     parameters: dict[str, Any] = {"bucket_id": item.bucket_id, "key": item.key, "content": item.content}
     if version_id != NULL_VERSION:
         rows = await pool.read(VERSION_BY_ID, parameters | {"version_id": version_id}, timed_as=DATABASE_LOOKUP)
@@ -161,7 +162,7 @@ async def version(pool: MetadataPool, item: Lookup, version_id: str) -> ObjectVe
 async def _with_parts(
     pool: MetadataPool, versions: Sequence[ObjectVersion | None], wanted: Sequence[bool]
 ) -> list[ObjectVersion | None]:
-    """Adds the part lists. A version that was replaced in between has fewer parts than it says: see `is_whole`."""
+    """Return the versions with their parts loaded. A concurrently replaced version lacks parts (see `is_whole`)."""
     complete = list(versions)
     places = [
         place

@@ -1,7 +1,7 @@
-"""Object lock: what new versions get by default, and changing the retention or the legal hold of one that is there.
+"""Applies the default Object Lock retention to new versions, and changes a version's retention or legal hold.
 
-What a lock forbids is asked where versions go: `key_lock.HeldKey.require_removable`. Every deletion and every
-overwriting passes there, or goes by a statement that leaves locked versions alone.
+Locks are enforced by `key_lock.HeldKey.require_removable`. Every delete and overwrite either calls it or uses a
+statement that does not touch locked versions.
 """
 
 from __future__ import annotations
@@ -54,7 +54,10 @@ async def put_retention(
     *,
     bypass_governance: bool,
 ) -> None:
-    """Inside a transaction. One that still binds can be prolonged; to do anything else with it takes the bypass."""
+    """Set or remove a version's retention. Must be called inside a transaction.
+
+    An active retention can be extended. Any other change requires the governance bypass.
+    """
     held, row = await _hold_object(connection, bucket, key, version_id)
     if row.is_retained(held.now, bypass_governance=bypass_governance) and not _prolongs(retention, row):
         raise ObjectLocked(key, row.version_id)
@@ -69,7 +72,7 @@ async def put_retention(
 async def put_legal_hold(
     connection: Connection, bucket: BucketRecord, key: str, version_id: str | None, *, on: bool
 ) -> None:
-    """Inside a transaction."""
+    """Set or clear a version's legal hold. Must be called inside a transaction."""
     _, row = await _hold_object(connection, bucket, key, version_id)
     await connection.execute(SET_LEGAL_HOLD, {"row_id": row.id, "legal_hold": on})
 

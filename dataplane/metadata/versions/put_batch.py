@@ -1,9 +1,11 @@
-"""The hot path of writes: a batch of plain puts into unversioned buckets is one statement and one commit.
+"""The fast path for writes, which commits a batch of plain puts into unversioned buckets in one statement.
 
-Plain means: no conditions, one inline body or one whole new blob, no lock, no ACL. What a put replaces is released by
-the same statement. Two cases it hands back to `commit.py`: a bucket that is (no longer) unversioned or is gone, and a
-row whose replacement takes more than this statement can see: parts, or a blob younger than the statement's snapshot (an
-upsert replaces the newest row, but the rest of the statement reads what was committed when it began).
+A plain put has no conditions, lock or ACL, and has either an inline body or one complete new blob. The same statement
+releases the data that a put replaces.
+
+A put falls back to another path if its bucket is versioned or deleted. It falls back to `commit.py` if the replaced row
+has parts, or a blob that is newer than the statement's snapshot. An upsert replaces the newest row, but the rest of the
+statement sees only what was committed when it began.
 """
 
 from __future__ import annotations
@@ -97,7 +99,7 @@ PUT_ANY = _put_statement(with_blobs=True)
 
 
 def is_plain(new: NewVersion) -> bool:
-    """Whether the hot path may be tried with it."""
+    """Return whether a put is eligible for the unversioned batch."""
     attributes = new.attributes
     return not (
         new.parts
@@ -114,7 +116,7 @@ def is_plain(new: NewVersion) -> bool:
 
 
 async def put_batch(pool: MetadataPool, batch: Sequence[NewVersion]) -> list[Committed | Refusal]:
-    """One outcome per item, in order. No two items may have the same bucket and key."""
+    """Commit a batch of puts and return one outcome for each, in order. Each bucket and key must be unique."""
     # Every writer takes row locks in this order; two batches cannot wait for each other then.
     order = sorted(range(len(batch)), key=lambda place: identity(batch[place]))
     items = [batch[place] for place in order]

@@ -1,7 +1,8 @@
-"""The hot path of versioned buckets: a batch of unconditional puts is three statements and one commit.
+"""The fast path for versioned buckets, which commits a batch of unconditional puts in one transaction.
 
-The keys' locks, then what is there, then the write: each statement's snapshot begins after the one before it was
-answered, and under its lock nobody else changes a key of a versioned bucket. Other buckets it hands back.
+It locks the keys, reads the existing state and then writes. Each statement takes its snapshot after the previous one
+has finished, and no other writer can change a locked key of a versioned bucket. Puts into buckets without versioning
+enabled are returned as refusals.
 """
 
 from __future__ import annotations
@@ -99,7 +100,7 @@ PUT_VERSIONS = statement(
 
 
 def is_plain(new: NewVersion) -> bool:
-    """Whether this path may be tried with it."""
+    """Return whether a put is eligible for the versioned batch."""
     attributes = new.attributes
     return not (
         new.parts
@@ -113,7 +114,7 @@ def is_plain(new: NewVersion) -> bool:
 
 
 async def put_batch(pool: MetadataPool, batch: Sequence[NewVersion]) -> list[Committed | Refusal]:
-    """One outcome per item, in order. No two items may have the same bucket and key."""
+    """Commit a batch of puts and return one outcome for each, in order. Each bucket and key must be unique."""
     return await pool.transaction(partial(_put, batch=batch), what="the keys of a batch", timed_as=DATABASE_PUT)
 
 

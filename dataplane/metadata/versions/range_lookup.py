@@ -1,6 +1,6 @@
-"""Reading a version for a range or for one part: with it come only the parts that hold those bytes, in one statement.
+"""Looks up a version with only the parts that a byte range or part number needs, in one statement.
 
-A multipart object may have ten thousand parts, and readers of columnar files ask for one small range after another.
+A multipart object can have 10,000 parts, and readers of columnar files request many small ranges.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ RANGE_OF_NULL_VERSION = _of_range(IS_NULL_VERSION)
 async def version_of_range(
     pool: MetadataPool, item: Lookup, version_id: str | None, wanted: Portion
 ) -> ObjectVersion | None:
-    """The current version (None), or the named one, with the parts that `wanted` touches."""
+    """Return a version with only the parts that overlap `wanted`. A `version_id` of None means the current one."""
     parameters: dict[str, Any] = {"bucket_id": item.bucket_id, "key": item.key, "content": True}
     place, (start, stop) = (wanted, (0, None)) if isinstance(wanted, int) else (None, wanted)
     parameters |= {"place": place, "start": start, "stop": stop}

@@ -1,8 +1,8 @@
-"""Reference counts of blobs: taking references, giving them back, and the task that follows the last one.
+"""Maintains the reference counts of blobs and schedules the deletion of unreferenced ones.
 
-Every row of object_version, version_part and upload_part that names a blob is one reference. Whoever removes such a
-row gives the reference back in the same transaction; at zero a DeleteObject task is enqueued there too, and the blob
-is never referred to again.
+Each row of object_version, version_part or upload_part that names a blob is one reference. The transaction that deletes
+such a row also releases the reference. If the count reaches zero, it enqueues a DeleteObject task, and the blob is
+never referenced again.
 """
 
 from __future__ import annotations
@@ -35,7 +35,10 @@ BLOB_TYPES = {
 
 
 _TIMES = "coalesce(((SELECT times FROM repeated) ->> b.id::text)::bigint, 1)"
-"""Of blob `b`; `repeated` maps those that occur more than once, for a join would leave the plan to chance."""
+"""The SQL for the number of occurrences of blob `b`.
+
+It uses the JSON map `repeated`, because a join would make the query plan unpredictable.
+"""
 
 
 def _occurrences(references: str) -> str:
@@ -46,7 +49,7 @@ def _occurrences(references: str) -> str:
 
 
 def give_back(references: str) -> str:
-    """CTEs that give back the references of the relation `references` (blob_id, one row a reference)."""
+    """Return CTEs that release one blob reference for each row of the relation `references`, by its `blob_id`."""
     return f"""
         , {_occurrences(references)}
         , counted AS (
@@ -63,7 +66,7 @@ def give_back(references: str) -> str:
 
 
 def new_blobs(condition: str = "true") -> str:
-    """INSERT of the blobs of `blob_parameters` that meet `condition` (over `b`)."""
+    """Return an INSERT of the blobs from `blob_parameters` that satisfy `condition`, which refers to them as `b`."""
     sent = {name: "text" if kind.endswith("[]") else kind for name, kind in BLOB_TYPES.items()}
     unnested = ", ".join(f"unnest(%(new_blob_{name})s::{kind}[]) AS {name}" for name, kind in sent.items())
     selected = ", ".join(f"b.{name}::{kind}" for name, kind in BLOB_TYPES.items())
@@ -166,14 +169,14 @@ FORGET_BLOB = statement(f"DELETE FROM {BLOB} WHERE id = %(blob_id)s::uuid AND re
 
 
 async def share_blobs(connection: Connection, blob_ids: Sequence[UUID]) -> None:
-    """One more reference for each; OperationAborted where one of them was deleted in the meantime."""
+    """Add one reference for each id. Raises OperationAborted if a blob was deleted concurrently."""
     cursor = await connection.execute(SHARE_BLOBS, {"blob_ids": UuidArray(blob_ids)})
     if cursor.rowcount < len(set(blob_ids)):
         raise OperationAborted("the source of the copy: it was deleted meanwhile")
 
 
 async def owe_shards(connection: Connection, blob: BlobRecord, shards: Sequence[int]) -> None:
-    """A repair task for shards that were not durable when the write was acknowledged."""
+    """Enqueue a repair task for the shards that were not durable when the write was acknowledged."""
     if shards:
         blob_id = str(blob.id)
         payload = {"blob_id": blob_id, "shards": {str(index): "owed" for index in shards}}
@@ -182,17 +185,17 @@ async def owe_shards(connection: Connection, blob: BlobRecord, shards: Sequence[
 
 
 async def postpone_removal(pool: MetadataPool, shards_ids: Collection[UUID]) -> None:
-    """The grace of those that are to be removed begins anew; for who still reads the shards with these ids."""
+    """Restart the deletion grace period of the shards with these ids, because they are still being read."""
     keys = TextArray([str(shards_id) for shards_id in shards_ids])
     await pool.execute(POSTPONE_REMOVAL, {"keys": keys, "shards_ids": UuidArray(list(shards_ids))})
 
 
 async def released_blob(pool: MetadataPool, blob_id: UUID) -> BlobRecord | None:
-    """The blob if nothing refers to it; None where something does, or where its row is gone."""
+    """Return an unreferenced blob, or None if it is still referenced or its row is gone."""
     rows = await pool.read(RELEASED_BLOB, {"blob_id": blob_id})
     return read_blob(rows[0]) if rows else None
 
 
 async def forget_blob(pool: MetadataPool, blob_id: UUID) -> None:
-    """Deletes the row of a blob that nothing refers to; idempotent."""
+    """Delete the row of an unreferenced blob. This is idempotent."""
     await pool.execute(FORGET_BLOB, {"blob_id": blob_id})

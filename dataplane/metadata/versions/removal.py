@@ -1,7 +1,7 @@
-"""Deleting: markers, versions, promotion of the next newest, object lock; and the hot path of plain deletes.
+"""Deletes objects and versions, including delete markers, Object Lock checks and promotion of the next version.
 
-A plain delete (no conditions, no version or the null version) in an unversioned bucket goes out in a batch with others;
-what that statement cannot decide, and everything in buckets with versioning, takes a transaction a key.
+Plain deletes (no conditions, and no version id or the null version) in unversioned buckets are batched. Cases that the
+batch statement cannot handle, and all deletes in versioned buckets, use one transaction per key.
 """
 
 from __future__ import annotations
@@ -109,7 +109,7 @@ def identity(item: PlainDelete) -> tuple[int, str]:
 
 
 async def delete_batch(pool: MetadataPool, batch: Sequence[PlainDelete]) -> list[bool | Refusal]:
-    """Whether there was something to delete, an outcome an item, in order."""
+    """Delete a batch of keys. Return, in input order, whether each object existed or why it was not handled."""
     order = sorted(range(len(batch)), key=lambda index: identity(batch[index]))
     items = [batch[index] for index in order]
     [(hot_buckets, gone, refused, replaced)] = await pool.fetch(
@@ -133,7 +133,7 @@ async def delete_batch(pool: MetadataPool, batch: Sequence[PlainDelete]) -> list
 
 
 async def delete_key(connection: Connection, bucket: BucketRecord, item: DeleteItem) -> Deleted:
-    """One delete of any kind, inside a transaction.
+    """Lock a key and perform a delete of any kind. Must be called inside a transaction.
 
     Raises ObjectLocked, PreconditionFailed, NoSuchBucket, NoSuchKey if If-Match finds no current object, and
     NoSuchVersion for an id that no version can have had.
@@ -144,9 +144,9 @@ async def delete_key(connection: Connection, bucket: BucketRecord, item: DeleteI
 
 
 async def delete_held(connection: Connection, held: HeldKey, item: DeleteItem, *, expired: bool = False) -> Deleted:
-    """`held` was asked for with the item's version. What it raises it raises before it changes anything.
+    """Perform a delete on a key that was locked with the item's version id.
 
-    `expired`: a lifecycle rule does it, and the journal says so.
+    Errors are raised before anything is changed. `expired` records the delete in the journal as a lifecycle expiration.
     """
     unversioned = held.versioning is Versioning.UNVERSIONED
     if item.version_id is None and (not unversioned or import_of(item.conditions) is not None):
@@ -167,7 +167,7 @@ async def delete_held(connection: Connection, held: HeldKey, item: DeleteItem, *
 
 
 async def _hide(connection: Connection, held: HeldKey, item: DeleteItem, kind: JournalKind) -> Deleted:
-    """Puts a delete marker on top; where versioning is suspended it takes the place of the null version."""
+    """Create a delete marker. If versioning is suspended, it replaces the null version."""
     current = held.current
     existed = current is not None and not current.delete_marker
     await require_guards(connection, held.bucket_id, current, item.conditions)
@@ -183,7 +183,10 @@ async def _hide(connection: Connection, held: HeldKey, item: DeleteItem, kind: J
 
 
 def _nothing_to_delete(item: DeleteItem) -> Deleted:
-    """Deletes are idempotent, except that If-Match requires a current object: only one of two callers may succeed."""
+    """Return the result of deleting an object that does not exist.
+
+    Deletes are idempotent, except that If-Match raises NoSuchKey, so that only one of two callers succeeds.
+    """
     if item.version_id is None and item.conditions.if_match is not None:
         raise NoSuchKey(item.key)
     return Deleted(item.version_id, existed=False)

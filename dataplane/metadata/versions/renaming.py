@@ -1,7 +1,7 @@
-"""Another key for an object: its row moves, and with it all that belongs to it. No bytes do.
+"""Renames an object by changing the key in its row, without moving any data.
 
-Only where a key has one version at the most: elsewhere the past versions would have to go along, or stay without their
-newest. To those who read the journal it is a copy and a delete.
+Only unversioned buckets support this. Otherwise the noncurrent versions would have to move too, or be left without a
+current one. The journal records a rename as a copy and a delete.
 """
 
 from __future__ import annotations
@@ -60,13 +60,13 @@ FORGET_TOKENS = forgetting(RENAME_TOKEN)
 
 
 async def was_renamed(pool: MetadataPool, bucket: BucketRecord, token: str, request: bytes) -> bool:
-    """Whether this very request was done already. Raises TokenReused where the token was another's."""
+    """Return whether a rename with this token has completed. Raises TokenReused if the request differed."""
     rows = await pool.read(REQUEST_OF_TOKEN, {"bucket_id": bucket.id, "token": token})
     return bool(rows) and _is_same(rows[0][0], token, request)
 
 
 async def rename(connection: Connection, bucket: BucketRecord, wanted: Rename) -> None:
-    """Inside a transaction. Raises what `MetadataStore.rename` says."""
+    """Rename an object in the caller's transaction. Raises the errors listed for `MetadataStore.rename`."""
     source = wanted.source
     # In the order in which every writer takes locks.
     held = {key: await hold_key(connection, bucket, key) for key in sorted({source.key, wanted.key})}
@@ -87,7 +87,7 @@ async def rename(connection: Connection, bucket: BucketRecord, wanted: Rename) -
 
 
 async def _is_done(connection: Connection, bucket: BucketRecord, wanted: Rename) -> bool:
-    """Whether another try was faster. Else the token is kept, for as long as this transaction is."""
+    """Return whether an earlier attempt completed this rename. If not, store the token in this transaction."""
     parameters = {"bucket_id": bucket.id, "token": wanted.token, "request": wanted.request}
     if (await connection.execute(KEEP_TOKEN, parameters)).rowcount:
         forgotten = {"older_than_seconds": TOKEN_SECONDS, "limit": TOKENS_FORGOTTEN}
@@ -106,7 +106,7 @@ def _is_same(known: bytes, token: str, request: bytes) -> bool:
 
 
 def _same_row(held: HeldKey, wanted: Rename) -> HeldRow:
-    """The source's. Who may rename it was judged by what was looked up."""
+    """Return the source's row, after checking that it is the version against which the rename was authorized."""
     row = held.current
     if row is None:
         raise NoSuchKey(held.key)

@@ -1,7 +1,7 @@
-"""Where a replica goes among the versions of its key: by its own age, so that two clusters end with the same order.
+"""Orders a replica among the versions of its key by its creation time, so that clusters agree on the order.
 
-`id` orders the versions of a key. For a replica that is older than what is there, the newer versions get new ids.
-Imported versions are placed in the same way.
+The row `id` orders the versions of a key. If a replica is older than existing versions, those get new row ids. Imported
+versions are placed in the same way.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ RAISE_NEWER = statement(
 
 
 def is_latest(held: HeldKey, version_id: str, created: datetime) -> bool:
-    """Of a replica that is not there yet. Raises `PreconditionFailed` where it is."""
+    """Return whether an arriving replica is the newest version. Raises `PreconditionFailed` if it already exists."""
     if held.version(version_id) is not None:
         raise PreconditionFailed("the version is not replicated yet")
     current = held.current
@@ -72,7 +72,7 @@ def _observed(row: HeldRow) -> Observed:
 
 
 async def raise_newer(connection: Connection, held: HeldKey, row_id: int, version_id: str, created: datetime) -> None:
-    """`row_id`: of the replica, which was just written."""
+    """Give new row ids to the versions that are newer than the replica just written as `row_id`."""
     parameters = {
         "bucket_id": held.bucket_id,
         "key": held.key,

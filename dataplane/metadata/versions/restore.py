@@ -1,4 +1,4 @@
-"""Archived objects: that one is restored, and until when. Its bytes never were away."""
+"""Records that an archived object is restored, and until when. Its data is always online, so nothing is moved."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ END_RESTORE = change_row(_ASSIGNMENT, JournalKind.RESTORED)
 
 
 async def restore(connection: Connection, bucket: BucketRecord, version: ObjectVersion, until: datetime) -> None:
-    """Inside a transaction. Two rows of the journal: who waits for a restore is told of its beginning and its end."""
+    """Mark a version as restored until `until`. Must be called inside a transaction.
+
+    Two journal rows are written, so that subscribers are notified of both the start and the completion.
+    """
     held = await hold_key(connection, bucket, version.key, version.version_id)
     parameters = {"row_id": require_same(held, version).id, "until": until}
     await connection.execute(BEGIN_RESTORE, parameters)

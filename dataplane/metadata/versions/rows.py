@@ -1,6 +1,7 @@
-"""Contracts into columns and back. Absent values are NULL in the database and empty in the contracts.
+"""Converts between the engine's record types and database columns.
 
-Must not know statements; the order of columns in `VERSION_FIELDS` and the others is what the readers here expect.
+Absent values are NULL in the database and empty in the records. The read functions expect columns in the order of
+`VERSION_FIELDS` and the other field lists.
 """
 
 from __future__ import annotations
@@ -90,17 +91,17 @@ ATTRIBUTE_FIELDS = (
 )
 
 DEFAULT_RETENTION_FIELDS = ("default_lock_mode", "default_lock_days", "default_lock_years")
-"""Of a bucket's state."""
+"""The columns of the bucket state row that hold the default retention."""
 
 
 def read_default_retention(row: Sequence[Any]) -> DefaultRetention | None:
-    """`row` is DEFAULT_RETENTION_FIELDS."""
+    """Build the default retention from a row of DEFAULT_RETENTION_FIELDS, or return None if there is none."""
     mode, days, years = row
     return None if mode is None else DefaultRetention(LockMode(mode), days or 0, years or 0)
 
 
 def read_version(bucket_id: int, key: str, row: Sequence[Any]) -> ObjectVersion:
-    """`row` is VERSION_FIELDS followed by BLOB_FIELDS (all None where there is no blob)."""
+    """Build a version from a row of VERSION_FIELDS followed by BLOB_FIELDS, which are None if it has no blob."""
     (
         row_id, version_id, is_current, size, etag, created, delete_marker, part_count, content_type, headers,
         user_metadata, tags, checksum_algorithm, checksum_value, checksum_type, storage_class, owner, retain_until,
@@ -137,7 +138,7 @@ def read_version(bucket_id: int, key: str, row: Sequence[Any]) -> ObjectVersion:
 
 
 def read_blob(row: Sequence[Any]) -> BlobRecord:
-    """`row` is BLOB_FIELDS."""
+    """Build a `BlobRecord` from a row of BLOB_FIELDS."""
     blob_id, size, k, m, segment_bytes, stores, key_id, wrapped_key, content_hash, coded_as, wanted = row
     return BlobRecord(
         blob_id,
@@ -153,7 +154,7 @@ def read_blob(row: Sequence[Any]) -> BlobRecord:
 
 
 def read_part(row: Sequence[Any]) -> PartRecord:
-    """`row` is PART_FIELDS followed by BLOB_FIELDS."""
+    """Build a `PartRecord` from a row of PART_FIELDS followed by BLOB_FIELDS."""
     number, size, etag, checksum_algorithm, checksum_value, checksum_type, created = row[: len(PART_FIELDS)]
     return PartRecord(
         number,
@@ -166,7 +167,7 @@ def read_part(row: Sequence[Any]) -> PartRecord:
 
 
 def read_attributes(row: Sequence[Any]) -> ObjectAttributes:
-    """`row` is ATTRIBUTE_FIELDS."""
+    """Build `ObjectAttributes` from a row of ATTRIBUTE_FIELDS."""
     (
         content_type, headers, user_metadata, tags, storage_class, owner, retain_until, lock_mode, legal_hold, acl,
         seal,
@@ -200,7 +201,7 @@ def read_checksum(algorithm: str | None, value: str | None, kind: str | None) ->
 
 
 def other_headers(headers: ObjectHeaders) -> str | None:
-    """The headers but the content type, as JSON of those that are set."""
+    """Return the headers other than Content-Type as JSON, or None if none are set."""
     if headers == ObjectHeaders(headers.content_type):
         return None
     return json_or_none({name: value for name, value in asdict(headers).items() if value and name != "content_type"})
@@ -219,7 +220,7 @@ def checksum_type_or_none(checksum: Checksum | None) -> str | None:
 
 
 def attribute_parameters(attributes: ObjectAttributes) -> dict[str, Any]:
-    """Parameters by ATTRIBUTE_FIELDS; JSON as text, to be cast."""
+    """Return the query parameters for ATTRIBUTE_FIELDS. JSON values are text that the statement must cast."""
     return {
         "content_type": attributes.headers.content_type or None,
         "headers": other_headers(attributes.headers),

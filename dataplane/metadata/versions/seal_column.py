@@ -1,6 +1,6 @@
-"""Seals of objects as JSON: what an `ObjectSeal` has besides what is never stored. Absent is empty.
+"""Converts the stored fields of an `ObjectSeal`, an object's encryption metadata, to and from JSON.
 
-Must not know rows.
+Empty fields are omitted.
 """
 
 from __future__ import annotations

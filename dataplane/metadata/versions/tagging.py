@@ -1,4 +1,4 @@
-"""Tags of a version: replaced as a whole, with a journal row."""
+"""Replaces the tags of a version and records the change in the journal."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ DROP_TAGS = change_row("tags = NULL", JournalKind.NO_TAGS)
 async def put_tags(
     connection: Connection, bucket: BucketRecord, key: str, version_id: str | None, tags: Mapping[str, str]
 ) -> str | None:
-    """Inside a transaction."""
+    """Replace a version's tags in the caller's transaction. Return its id, or None in an unversioned bucket."""
     held = await hold_key(connection, bucket, key, version_id or NULL_VERSION)
     row = require_object(held, version_id)
     await connection.execute(SET_TAGS if tags else DROP_TAGS, {"row_id": row.id, "tags": json_or_none(tags)})

@@ -1,7 +1,7 @@
-"""Ids of versions and uploads: they begin with their time, so that they sort by it, and end in chance.
+"""Generates and parses version and upload ids, which start with a timestamp so that they sort chronologically.
 
-55 bits of microseconds since 1970 and 105 random bits in base32hex: 32 characters out of 0-9a-v, in byte order.
-An imported version may instead keep the id that another store gave it. Such an id carries no time.
+An id is 55 bits of microseconds since 1970 followed by 105 random bits, encoded as 32 base32hex characters (0-9a-v)
+that sort in byte order. An imported version may instead retain the id from another store, which encodes no time.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ _TIME_BITS = 55
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
-"""MinIO's ids."""
+"""The format of MinIO's version ids."""
 _OPAQUE_ID = re.compile(r"[A-Za-z0-9._-]{31,32}")
-"""The ids of AWS and Ceph, and our own. They need no escaping in a URL, a header, XML or a log line."""
+"""The format of AWS, Ceph and Anvil ids. They need no escaping in a URL, a header, XML or a log line."""
 
 
 def new_id(created: datetime) -> str:
@@ -30,13 +30,13 @@ def new_id(created: datetime) -> str:
 
 
 def derived_id(created: datetime, seed: str) -> str:
-    """The same for the same version wherever it is replicated: for versions whose own id says nothing elsewhere."""
+    """Return a deterministic id, the same at every replication destination, for a version whose id has no time."""
     digest = int.from_bytes(hashlib.sha256(f"{created.isoformat()} {seed}".encode()).digest())
     return _written((created - _EPOCH) // _MICROSECOND, digest >> 256 - _RANDOM_BITS)
 
 
 def created_of(identifier: str) -> datetime | None:
-    """The time an id begins with; None for a text that `new_id` cannot have made."""
+    """Return the time encoded in an id, or None if `new_id` cannot have generated it."""
     if len(identifier) != ID_LENGTH or identifier != identifier.lower():
         return None
     try:
