@@ -1,8 +1,8 @@
-"""The port through which the native API asks whether a caller may do something.
+"""The interface through which the native API authorizes its calls.
 
-`s3gateway/native/` implements it with the rules of S3, so that policies, ACLs and rate limits count alike on both.
-What a call wants is said in S3's terms: the operation by its name, and what an S3 request would say in headers and
-query, since policies have conditions on them.
+`s3gateway/native/` implements it with the S3 rules, so that policies, ACLs and rate limits apply equally to both APIs.
+A call is described in S3 terms: the operation name, and the headers and query parameters that the equivalent S3 request
+would have, because policy conditions refer to them.
 """
 
 from __future__ import annotations
@@ -32,46 +32,46 @@ from dataplane.search.searches import Page, Searches
 
 
 class Caller(NamedTuple):
-    """Who calls, and from where. `Callers.caller` makes one of a call."""
+    """The identity and network origin of a call, as built by `Callers.caller`."""
 
     principal: Principal
     address: str = ""
-    """Of the other end of the connection; a trusted proxy may say in `headers` for whom it calls."""
+    """The peer address of the connection. A trusted proxy may give the original client's address in `headers`."""
     scheme: str = "http"
     headers: Mapping[bytes, bytes] = MappingProxyType({})
-    """`user-agent` and what proxies add."""
+    """The `user-agent` header and the forwarding headers that proxies add."""
     request_id: str = ""
 
 
 class Wanted(NamedTuple):
-    """What a call wants to do."""
+    """An access request, which describes a native call as the equivalent S3 request."""
 
     caller: Caller
     operation: str
-    """S3's: `GetObject`, `ListObjectsV2`, `ListenNotification`."""
+    """The S3 operation name, such as `GetObject`, `ListObjectsV2` or `ListenNotification`."""
     bucket: str = ""
     key: str = ""
-    """Empty in an operation on objects: each one is asked for by `Admitted.find_object`."""
+    """The object key. It is empty in batch operations, which authorize each key with `Admitted.find_object`."""
     query: Mapping[str, str] = MappingProxyType({})
-    """`versionId`, `prefix`, `delimiter`, `max-keys`."""
+    """The S3 query parameters, such as `versionId`, `prefix`, `delimiter` and `max-keys`."""
     headers: Mapping[str, str] = MappingProxyType({})
-    """Names in lower case: those of a new object, and `x-amz-copy-source`."""
+    """The S3 headers with lowercase names, such as those that describe a new object and `x-amz-copy-source`."""
     logged_as: str = ""
-    """For `check` and `watch`: the operation name in the bucket's access log. Without it, nothing is logged."""
+    """The operation name that `check` and `watch` write to the bucket's access log. If empty, nothing is logged."""
 
 
 class Watchable(NamedTuple):
-    """What a caller may watch of a bucket."""
+    """The part of a bucket that a caller is allowed to watch."""
 
     bucket: BucketRecord
     objects: ObjectLister
-    """Those that the caller may see."""
+    """A lister that returns only the objects that the caller may see."""
     shown: Callable[[Collection[str]], Awaitable[Collection[str]]] | None = None
-    """Of some keys those that the caller may see now; None: it may see all under the prefix."""
+    """A function that filters keys to those the caller may currently see, or None if the whole prefix is visible."""
 
 
 class PlannedCopy(NamedTuple):
-    """What is copied, and what the copy will have besides the bytes."""
+    """The source of a copy and the attributes that the new object will have."""
 
     source_bucket: BucketRecord
     source: ObjectVersion
@@ -79,122 +79,128 @@ class PlannedCopy(NamedTuple):
 
 
 class Admitted(Protocol):
-    """A call that may go on. Everything here raises `AccessDenied` where the caller may not have it."""
+    """The operations available to an admitted call. Each raises `AccessDenied` if the caller lacks permission."""
 
     @property
     def bucket(self) -> BucketRecord: ...
 
     async def list_buckets(self, *, prefix: str, after: str, limit: int) -> list[BucketRecord]:
-        """Those that the caller may use, by name. Fewer than `limit`: there are no more."""
+        """Return the buckets that the caller may use, by name. Fewer than `limit` means that there are no more."""
         ...
 
     async def create_bucket(self, region: str) -> BucketRecord:
-        """The bucket that is wanted; `region` "": this one.
+        """Create the requested bucket. An empty `region` means the local region.
 
-        Raises `WrongRegion`, `BucketAlreadyExists`, `BucketAlreadyOwnedByYou`, `TooManyBuckets`.
+        Raises `WrongRegion`, `BucketAlreadyExists`, `BucketAlreadyOwnedByYou` or `TooManyBuckets`.
         """
         ...
 
     async def discard_bucket(self, bucket: BucketRecord) -> None:
-        """Takes back what `create_bucket` made."""
+        """Roll back a successful `create_bucket`."""
         ...
 
     async def delete_bucket(self) -> None:
-        """Raises `BucketNotEmpty`."""
+        """Delete the requested bucket. Raises `BucketNotEmpty`."""
         ...
 
     async def find_object(self, key: str = "", *, content: bool = False, wanted: Slice | None = None) -> ObjectVersion:
-        """The object that is wanted, or the named one of many, ready to be read where `content` is.
+        """Return the requested object, or the object at `key` in a batch operation.
 
-        `wanted`: the only bytes that will be read.
-
-        Raises `NoSuchKey`, `NoSuchVersion`, `MarkerNotAllowed`, `CustomerKeyNeeded`, `NotRestored`.
+        With `content`, the result is ready to be read. `wanted` is the only byte range that will be read. Raises
+        `NoSuchKey`, `NoSuchVersion`, `MarkerNotAllowed`, `CustomerKeyNeeded` or `NotRestored`.
         """
         ...
 
     async def list_objects(self, *, prefix: str, delimiter: str, after: str, limit: int) -> ObjectPage:
-        """Of the keys those that the caller may see."""
+        """Return a page of the objects that the caller may see."""
         ...
 
     @property
     def searches(self) -> Searches:
-        """Raises `Unavailable` where this node has none."""
+        """The node's search service. Raises `Unavailable` if it has none."""
         ...
 
     async def search(self, query: Query) -> Page:
-        """Of the objects that fit those that the caller may read. Raises `NoTextIndex`, `IndexNotReady`."""
+        """Return the matching objects that the caller may read. Raises `NoTextIndex` or `IndexNotReady`."""
         ...
 
     async def may_read(self, versions: Sequence[ObjectVersion], with_tags: bool) -> Sequence[bool]:
-        """Of each object whether the caller may get it; `with_tags`: its tags too."""
+        """Return for each version whether the caller may read it and, if `with_tags` is set, its tags."""
         ...
 
     async def new_attributes(self, size: int | None = None) -> ObjectAttributes:
-        """Of the object that the headers describe: whose it is and how it is encrypted, too.
+        """Return the attributes of the new object that the headers describe, including its owner and encryption.
 
-        Raises `InvalidArgument`, `MetadataTooLarge`.
+        Raises `InvalidArgument` or `MetadataTooLarge`.
         """
         ...
 
     async def open_upload(self, upload_id: str) -> tuple[UploadRecord | None, ObjectSeal | None]:
-        """An upload of the object that is wanted, with its opened seal, where it has one. None: no such upload is in
-        progress; it may have been completed.
+        """Return a multipart upload of the requested key, and its unlocked encryption seal if it has one.
 
-        Raises `CustomerKeyNeeded`.
+        The upload is None if it is not in progress, for example because it was completed. Raises `CustomerKeyNeeded`.
         """
         ...
 
     async def plan_copy(self) -> PlannedCopy:
-        """Of the object that `x-amz-copy-source` names, as S3's CopyObject would. Raises what `find_object` does, and
-        `PreconditionFailed`."""
+        """Resolve `x-amz-copy-source` and the attributes of the copy, as S3's CopyObject does.
+
+        Raises `PreconditionFailed` or the errors of `find_object`.
+        """
         ...
 
     @property
     def shared_group(self) -> SharedGroup:
-        """The PersonalDB group that is wanted. Raises `Unavailable` where this node serves none."""
+        """The requested PersonalDB group. Raises `Unavailable` if this node does not serve PersonalDB."""
         ...
 
     async def delete_each(self, items: Sequence[DeleteItem]) -> list[Deleted | DomainError]:
-        """Of many keys those that the caller may delete. One outcome an item, in order."""
+        """Delete the items that the caller may delete, and return one outcome per item, in order."""
         ...
 
     async def hold(self, count: int) -> None:
-        """Waits for so much of the worker's memory, until the call is over. Raises `Overloaded`."""
+        """Wait for `count` bytes of the worker's memory and reserve them until the call ends. Raises `Overloaded`."""
         ...
 
     async def hold_for_write(self, size: int | None) -> None:
-        """The same, to receive a body; None: its size is unknown."""
+        """Reserve memory for receiving a body of `size` bytes, or of unknown size if it is None."""
         ...
 
     async def hold_for_read(self, version: ObjectVersion, length: int) -> None:
-        """The same, to send `length` bytes of an object."""
+        """Reserve memory for sending `length` bytes of an object."""
         ...
 
     def received(self, count: int) -> Awaitable[None]:
-        """Must follow each piece of a body: waits where the tenant sends faster than it may."""
+        """Apply the tenant's bandwidth limit. Await this after receiving each piece of a body."""
         ...
 
     def sending(self, count: int) -> Awaitable[None]:
-        """Must precede each piece of a reply, likewise."""
+        """Apply the tenant's bandwidth limit. Await this before sending each piece of a response."""
         ...
 
 
 class Authorizer(Protocol):
-    """All raise `AccessDenied`, `NoSuchBucket`, `WrongRegion` and what is wrong with names."""
+    """Authorizes native calls.
+
+    Its methods raise `AccessDenied`, `NoSuchBucket`, `WrongRegion` and the errors for invalid names.
+    """
 
     def admit(self, wanted: Wanted) -> AbstractAsyncContextManager[Admitted]:
-        """Around a whole call, which takes a place among the requests of its tenant and the worker.
+        """Return a context manager that authorizes a call and holds its tenant and worker request slots.
 
-        Raises `Overloaded` where there is none.
+        Raises `Overloaded` if no slot is free.
         """
         ...
 
     async def check(self, wanted: Wanted) -> BucketRecord:
-        """The permission alone, as it is now, for an operation on a bucket or one object."""
+        """Check the current permission for an operation on a bucket or object without taking a slot.
+
+        Return the bucket.
+        """
         ...
 
     async def watch(self, wanted: Wanted) -> Watchable:
-        """The same for a watch, also where the caller may see some of the objects only. Watches ask again and again."""
+        """Authorize a watch, even if the caller may see only some objects. Open watches call this periodically."""
         ...
 
     def condition_values(self, caller: Caller) -> Values:

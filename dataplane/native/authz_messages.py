@@ -1,4 +1,4 @@
-"""Between SpiceDB's messages (`authzed.api.v1`) and our values. Pure."""
+"""Converts between SpiceDB's protobuf messages (`authzed.api.v1`) and Anvil's relationship types."""
 
 from __future__ import annotations
 
@@ -34,7 +34,10 @@ _OPERATIONS = {
 
 
 def check_consistency(request: Any) -> None:
-    """Raises `SnapshotNotKept`. All else asks for no more than every answer is: as of now."""
+    """Raise `SnapshotNotKept` if an exact snapshot is requested.
+
+    Responses are always current, which satisfies all other consistency levels.
+    """
     if request.consistency.HasField("at_exact_snapshot"):
         raise SnapshotNotKept
 
@@ -55,14 +58,14 @@ def subject_of(reference: core.SubjectReference) -> Subject:
 
 
 def name_of(text: str) -> str:
-    """One to look for. Raises `InvalidArgument` for what no database can be asked about."""
+    """Validate and return a name. Raises `InvalidArgument` if it cannot be used in a database query."""
     if not is_storable(text):
         raise InvalidArgument("name", text[:64], "no name has a NUL character")
     return text
 
 
 def context_of(context: Struct) -> dict[str, Any]:
-    """Whole numbers as such: the message has one type for all."""
+    """Convert a caveat context to a dictionary. Whole numbers become ints, since a Struct has only floats."""
     return {name: _whole(value) for name, value in MessageToDict(context).items()}
 
 
@@ -78,7 +81,7 @@ def _whole(value: Any) -> Any:
 
 
 def question_of(request: Any) -> Question:
-    """Of a check, single or one of many."""
+    """Convert a permission check request, or one item of a bulk check, to a `Question`."""
     context = context_of(request.context)
     return Question(thing_of(request.resource), name_of(request.permission), subject_of(request.subject), context)
 
@@ -133,7 +136,7 @@ def condition_of(message: messages.Precondition) -> Condition:
 
 
 def cursor_of(message: core.Cursor) -> str:
-    """What `make_cursor` was given; empty where there is none."""
+    """Decode a cursor from `make_cursor`. Return "" if the request has none."""
     try:
         return name_of(base64.urlsafe_b64decode(message.token.encode()).decode())
     except ValueError as error:
@@ -180,7 +183,7 @@ def subject_message(subject: Subject) -> core.SubjectReference:
 
 
 def permissionship(answer: Answer, kind: Any = messages.CheckPermissionResponse, name: str = "PERMISSIONSHIP") -> Any:
-    """The value of `kind`'s enumeration, whose members begin with `name`."""
+    """Convert a check result to the enum value of `kind` whose name starts with `name`."""
     word = {True: "HAS_PERMISSION", False: "NO_PERMISSION", None: "CONDITIONAL_PERMISSION"}[answer.holds]
     return getattr(kind, f"{name}_{word}")
 

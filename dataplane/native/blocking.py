@@ -1,4 +1,4 @@
-"""A few calls of the native API for commands, which do not run an event loop."""
+"""A minimal blocking client of the native API, for commands that do not run an event loop."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _SECONDS: Final = 20.0
 
 
 class CallRefused(ConnectionError):
-    """The node's answer."""
+    """A native call failed. The message contains the gRPC status and its details."""
 
 
 class NativeCalls:
@@ -40,7 +40,7 @@ class NativeCalls:
 
 @contextmanager
 def native_calls(url: str) -> Iterator[NativeCalls]:
-    """Raises `CallRefused`, also for what is called within."""
+    """Yield a client for the node at `url`. gRPC errors in the block are raised as `CallRefused`."""
     address = urlsplit(url)
     if address.scheme == "https":
         channel = grpc.secure_channel(address.netloc, grpc.ssl_channel_credentials())

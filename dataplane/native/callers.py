@@ -1,8 +1,10 @@
-"""Who calls the native API: an app, by an access token or by its credential, with the grants that it has now.
+"""Authenticates callers of the native API by access token or credential, and loads their current grants.
 
-authorization: Bearer TOKEN                          from anvil.v1.AuthService, for an hour and with fewer grants
-authorization: Bearer CLIENT_ID:CLIENT_SECRET        for programs that take one key and keep it
-x-amz-security-token: TOKEN                          besides, where STS gave out that credential
+The accepted metadata is:
+
+    authorization: Bearer TOKEN                      a token from anvil.v1.AuthService, scoped and valid for an hour
+    authorization: Bearer CLIENT_ID:CLIENT_SECRET    a credential, for programs that use one static key
+    x-amz-security-token: TOKEN                      also required if STS issued the credential
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ from dataplane.native.interceptors.request_id import request_id
 from dataplane.ports import Directory
 
 MAX_CREDENTIAL_CHARACTERS = 256
-"""Longer than any client id or secret that was ever issued."""
+"""The maximum accepted length of a client id or secret. All issued ones are shorter."""
 _SCHEME = "bearer "
 _SESSION_TOKEN: Final = "x-amz-security-token"  # noqa: S105
 
@@ -34,10 +36,10 @@ _SAID: Final = "what callers say of themselves"
 
 
 class _Said(NamedTuple):
-    """What the metadata of a call says of who calls, as it came."""
+    """The unverified credentials and origin from a call's metadata."""
 
     bearer: str
-    """"" where there is none."""
+    """The bearer token or credential, or an empty string if there is none."""
     session_token: str
     address: str
     scheme: str
@@ -56,19 +58,25 @@ class Callers:
         clock: Clock,
         condition_values: Callable[[Caller], Values] = _unknown_values,
     ) -> None:
-        """Without `condition_values`, a conditional Deny always applies and a conditional Allow never does."""
+        """Create the authenticator.
+
+        Without `condition_values`, a conditional Deny always applies and a conditional Allow never does.
+        """
         self._condition_values = condition_values
         self._directory = directory
         self._jwt_secret = jwt_secret
         self._clock = clock
 
     async def caller(self, context: Any) -> Caller:
-        """The principal as it is now, and where it calls from. Raises what `principal` does."""
+        """Authenticate a call and return its principal and origin. Raises the same errors as `principal`."""
         said = _said_in(context)
         return Caller(await self._principal(said), said.address, said.scheme, said.headers, request_id.get())
 
     async def principal(self, context: Any) -> Principal:
-        """Raises `InvalidToken`, `InvalidCredential`, `ExpiredToken`."""
+        """Authenticate a call and return its principal.
+
+        Raises `InvalidToken`, `InvalidCredential` or `ExpiredToken`.
+        """
         return await self._principal(_said_in(context))
 
     async def require_relations(self, context: Any, rights: Iterable[tuple[str, str]]) -> Principal:
@@ -102,7 +110,10 @@ class Callers:
         return confined(credential.principal, cut_to_grants(token.scopes, credential.principal.grants))
 
     async def credential(self, client_id: str, client_secret: str, session_token: str = "") -> Credential:
-        """Raises `InvalidCredential`, and for temporary ones `InvalidToken` and `ExpiredToken`."""
+        """Verify a client id and secret and return the credential.
+
+        Raises `InvalidCredential`, and for temporary credentials also `InvalidToken` or `ExpiredToken`.
+        """
         if max(len(client_id), len(client_secret)) > MAX_CREDENTIAL_CHARACTERS:
             raise InvalidCredential(client_id[:MAX_CREDENTIAL_CHARACTERS])
         if session_token:
@@ -120,7 +131,7 @@ class Callers:
 
 
 def _said_in(context: Any) -> _Said:
-    """Our own server keeps it for the next call whose metadata are the same."""
+    """Parse a call's metadata. Anvil's own server caches the result for later calls with identical metadata."""
     kept: dict[str, Any] = getattr(context, "kept", {})
     if _SAID not in kept:
         kept[_SAID] = _read(context.invocation_metadata() or ())

@@ -1,4 +1,4 @@
-"""The number in the reply to a write: searches can wait until the text index of the bucket has what it names."""
+"""Provides the change number of a write, with which a search can wait until the text index includes that write."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataplane.native.authorizer import Admitted
 
 
 async def change_of(admitted: Admitted) -> str:
-    """Must follow the write. Empty where the bucket has no index."""
+    """Return the change number of a write that has just committed, or "" if the bucket has no index."""
     try:
         fence = admitted.searches.fence
     except DomainError:  # this node has no searches

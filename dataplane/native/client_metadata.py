@@ -1,4 +1,7 @@
-"""Metadata in which the listener tells servicers where a call comes from. Callers cannot send them: it drops theirs."""
+"""The metadata keys in which the listener passes a call's origin to the servicers.
+
+The listener strips these keys from incoming metadata, so clients cannot forge them.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""Domain errors as gRPC statuses: the one translation of the native API. Pure.
+"""Maps domain errors to gRPC status codes for the native API.
 
-Every class of `dataplane/errors.py` is here by name, so that a new one has to be thought about (a test counts them).
+Every class in `dataplane/errors.py` is listed explicitly. A test checks this, so each new error gets a deliberate
+status.
 """
 
 from __future__ import annotations
@@ -95,11 +96,11 @@ STATUSES: dict[type[errors.DomainError], StatusCode] = {
 }
 
 ERROR_NAME_KEY = "anvil-error"
-"""Trailing metadata: the error's name, for programs; the status's details are for people."""
+"""The trailing metadata key of the machine-readable error name. The status details are meant for humans."""
 
 
 def status_of(error: errors.DomainError) -> StatusCode:
-    """The status of the error's class, or of its nearest ancestor."""
+    """Return the status of the error's class, or of its nearest mapped ancestor."""
     for kind in type(error).__mro__:
         if kind in STATUSES:
             return STATUSES[kind]

@@ -1,6 +1,6 @@
-"""Messages that end in many bytes, which are sent from where they are instead of being copied into the message.
+"""Zero-copy encoding and decoding of protobuf messages that end in a large bytes field.
 
-protobuf copies them twice, once into its message and once out of it. Must not know single messages.
+protobuf itself copies such data twice, once into the message and once out of it.
 """
 
 from __future__ import annotations
@@ -10,36 +10,36 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 
 _BYTES = 2
-"""protobuf's wire type of what has a length before it."""
+"""The protobuf wire type of length-delimited fields."""
 LONG_BYTES = 16 * 1024
-"""Less is copied: that costs less than bytes that leave by themselves."""
+"""The minimum data size for zero-copy handling. Copying less is cheaper than sending it separately."""
 _HEADER_KEY = 1 << 3 | _BYTES
 _DATA_KEY = 2 << 3 | _BYTES
 _VARINT_BYTES = 5
 _FIELDS = {"header": 1, "data": 2, "last": 3}
 _ENDS = (b"", b"\x18\x01")
-"""What follows data: nothing, or `last`."""
+"""The byte sequences that may follow the data field: nothing, or `last` set to true."""
 _END_BYTES = 2
 Message = bytes | memoryview | tuple[memoryview, ...]
-"""As it came, perhaps in several pieces."""
+"""A serialized message as it was received, possibly in several buffers."""
 _TAKES_PIECES = "takes_pieces"
 
 
 class LongMessage(NamedTuple):
-    """The bytes of one message. `data` must not change any more."""
+    """A serialized message, split into its head and its data. `data` must not be modified afterwards."""
 
     head: bytes
     data: bytes | memoryview
 
 
 def long_message(rest: bytes, field: int, data: bytes | memoryview) -> LongMessage:
-    """`rest`: the other fields, serialized; `field`: the number of the one that has `data`, below 16."""
+    """Build a message from the serialized fields `rest` and `data` in field number `field`, which must be below 16."""
     return LongMessage(rest + _key_and_length(field, len(data)), data)
 
 
 @lru_cache(64)
 def _key_and_length(field: int, count: int) -> bytes:
-    """Most long messages have the same."""
+    """Encode the tag and length of a bytes field. The result is cached, because most large messages share it."""
     octets = bytearray((field << 3 | _BYTES,))
     while count >= 0x80:
         octets.append(count & 0x7F | 0x80)
@@ -49,10 +49,10 @@ def _key_and_length(field: int, count: int) -> bytes:
 
 
 class LongPiece(NamedTuple):
-    """A message with many bytes of `data`, and perhaps `header` before and `last` behind them, read without copies."""
+    """A body message with a large `data` field and optional `header` and `last` fields, decoded without copying."""
 
     parts: tuple[memoryview, ...]
-    """Of `data`, in order."""
+    """The buffers that make up `data`, in order."""
     last: bool
     header: Any = None
 
@@ -65,17 +65,17 @@ class LongPiece(NamedTuple):
 
 
 def parts_of(message: Any) -> Sequence[Any]:
-    """Of the data of a message, whichever way it was read."""
+    """Return the data buffers of a message, which may be a `LongPiece` or a protobuf message."""
     return message.parts if isinstance(message, LongPiece) else (message.data,)
 
 
 def takes_pieces(decode: Callable[..., Any] | None) -> bool:
-    """Whether a message may be given to it as the pieces that it came in."""
+    """Return whether the decoder accepts a message as a tuple of the buffers in which it arrived."""
     return bool(getattr(decode, _TAKES_PIECES, False))
 
 
 def deserializer_of(decode: Callable[[Message], Any] | None) -> Callable[[Message], Any] | None:
-    """One that gives a `LongPiece` for a long message of those that bodies come in."""
+    """Wrap a decoder of body messages to return a `LongPiece` for large ones. Other decoders are unchanged."""
     fields = getattr(getattr(getattr(decode, "__self__", None), "DESCRIPTOR", None), "fields", ())
     if decode is None or {field.name: field.number for field in fields} != _FIELDS:
         return decode
@@ -90,7 +90,7 @@ def deserializer_of(decode: Callable[[Message], Any] | None) -> Callable[[Messag
 
 
 def _read_piece(pieces: tuple[memoryview, ...], decode: Callable[[Message], Any]) -> LongPiece | None:
-    """None: it is for protobuf."""
+    """Decode a body message without copying. Return None if its layout requires the protobuf decoder."""
     view, begin, header = pieces[0], 0, None
     if len(view) <= _VARINT_BYTES:
         return None
@@ -113,7 +113,7 @@ def _read_piece(pieces: tuple[memoryview, ...], decode: Callable[[Message], Any]
 
 
 def _length_delimited(view: memoryview, place: int) -> tuple[int, int]:
-    """Where the value of the field at `place` begins and ends; the end may be behind that of the message."""
+    """Return the start and end offsets of the value of the field at `place`. The end may be beyond the buffer."""
     size, shift, place = 0, 0, place + 1
     last = min(place + _VARINT_BYTES, len(view)) - 1
     while view[place] >= 0x80 and place < last:
@@ -124,7 +124,7 @@ def _length_delimited(view: memoryview, place: int) -> tuple[int, int]:
 
 
 def serializer_of(serialize: Callable[[Any], bytes] | None) -> Callable[[Any], bytes] | None:
-    """One that also takes a `LongMessage`, for servers that want a message in one piece."""
+    """Wrap a serializer to also accept a `LongMessage`, for servers that need a message in a single buffer."""
     if serialize is None:
         return None
 

@@ -1,6 +1,7 @@
-"""`MessageBody`: the data of a stream of messages, as a `dataplane.ports.Body`.
+"""Adapts a stream of gRPC messages to the `dataplane.ports.Body` interface.
 
-gRPC ends the stream of a caller that went away like any other, so a body counts as whole only where it says so itself.
+gRPC ends the stream of a disconnected client like any other. A body is therefore complete only if it reaches its
+declared size or, without one, a message has `last` set.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ class Pace(Protocol):
 
 
 async def first_of(requests: AsyncIterator[Any]) -> Any:
-    """The message with the header. Raises `InvalidArgument` where there is none."""
+    """Return the first message of a stream. Raises `InvalidArgument` if it is missing or has no header."""
     first = await anext(requests, None)
     if first is None or not first.HasField("header"):
         raise InvalidArgument("header", "", "the first message must have it")
@@ -33,14 +34,18 @@ async def first_of(requests: AsyncIterator[Any]) -> Any:
 
 
 class MessageBody:
-    """`first`: of `first_of`. Messages have `data`, `last`, and nothing else from the second on."""
+    """An object body that is read from a gRPC stream.
+
+    `first` comes from `first_of`. Later messages contain only `data` and `last`.
+    """
 
     def __init__(
         self, first: Any, rest: AsyncIterator[Any], pace: Pace, *, kept: ChecksumAlgorithm | None = None
     ) -> None:
-        """`kept`: the checksum to store; None: the caller's, or the one that S3 makes of each object.
+        """Validate the header and set up the digests. Raises `InvalidArgument` or `EntityTooLarge`.
 
-        Raises `InvalidArgument`, `EntityTooLarge`.
+        `kept` is the algorithm of the checksum to store. It defaults to SHA-256 if the client sent one, and otherwise
+        to CRC64NVME, as in S3.
         """
         size: int | None = first.header.size if first.header.HasField("size") else None
         sha256: bytes = first.header.sha256

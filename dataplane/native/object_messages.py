@@ -1,7 +1,7 @@
-"""Between the messages of `anvil.v1.ObjectService` and the engine's values. Pure.
+"""Converts between the messages of `anvil.v1.ObjectService` and the engine's types.
 
-What a caller says of a new object becomes the headers that an S3 client would send: one code checks and keeps them, and
-policies have conditions on them.
+The attributes of a new object are converted to the headers that an S3 client would send, so that the same code
+validates and stores them and policy conditions apply to them.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from dataplane.ports import FAR, Slice
 
 MAX_PAGE: Final = 1000
 MAX_PIECE_BYTES: Final = 1 << 20
-"""Of data in one message, and of an object in a batch."""
+"""The maximum size of the data in one message, and of an object in a batch read."""
 _MAX_TOKEN_CHARACTERS: Final = 4096
 _NULL: Final = "null"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -45,7 +45,7 @@ _HEADERS: Final = (
 
 
 def version_of(version_id: str) -> str | None:
-    """As it is stored; None where none is named."""
+    """Convert a request's version id to its stored form, or to None if it is empty."""
     return (NULL_VERSION if version_id == _NULL else version_id) if version_id else None
 
 
@@ -59,7 +59,7 @@ def require_key(key: str) -> None:
 
 
 def described(headers: messages.Headers, metadata: Mapping[str, str], storage_class: str) -> dict[str, str]:
-    """S3's headers of what a caller says of an object. Raises `InvalidArgument` for what no header can hold."""
+    """Convert object attributes to S3 headers. Raises `InvalidArgument` for values that a header cannot carry."""
     found = {field.name.replace("_", "-"): value for field, value in headers.ListFields()}
     for name, value in metadata.items() if metadata else ():
         if _NAME.fullmatch(name) is None:
@@ -75,7 +75,7 @@ def described(headers: messages.Headers, metadata: Mapping[str, str], storage_cl
 
 
 def headers_of_put(header: Any) -> dict[str, str]:
-    """`header`: of a put, or what begins an upload: their fields have the same names."""
+    """Return the S3 headers for a put's header message or a CreateUpload request, which share their field names."""
     says_more = header.HasField("headers") or header.storage_class or header.metadata
     found = described(header.headers, header.metadata, header.storage_class) if says_more else {}
     if header.tags:
@@ -105,14 +105,14 @@ def headers_of_conditions(conditions: WriteConditions) -> dict[str, str]:
 
 
 def etag_of(etag: str, name: str) -> str:
-    """Raises `InvalidArgument` for one that no object has."""
+    """Validate and return the ETag in the field `name`. Raises `InvalidArgument` if it is malformed."""
     if not etag.isascii() or (not etag.isalnum() and not etag.replace("-", "").isalnum()):
         raise InvalidArgument(name, etag[:100], "an ETag is given as it came, without quotes")
     return etag
 
 
 def guards_of(conditions: messages.Conditions, token: PutToken | None = None) -> WriteConditions:
-    """Raises `InvalidArgument` where they exclude each other."""
+    """Convert a request's conditions to `WriteConditions`. Raises `InvalidArgument` if they are contradictory."""
     if token is None and not conditions.ByteSize():
         return NO_CONDITIONS
     etag = etag_of(conditions.etag, "conditions.etag") if conditions.etag else None
@@ -137,7 +137,7 @@ def fence_of(message: messages.Fence) -> Fence:
 
 
 def token_of(request: Any) -> PutToken | None:
-    """Of the header of a put, or another request with an `idempotency_key`. Raises `InvalidArgument`."""
+    """Return the token for a message's `idempotency_key`, or None if it has none. Raises `InvalidArgument`."""
     token = request.idempotency_key
     if not token:
         return None
@@ -147,14 +147,14 @@ def token_of(request: Any) -> PutToken | None:
 
 
 def slice_of(offset: int, length: int) -> Slice | None:
-    """Holds what `span_of` will be, while the size is not known. None: all of the object."""
+    """Return a slice that covers the requested range before the size is known, or None for the whole object."""
     if offset < 0 or length <= 0:
         return (offset, None) if offset else None
     return offset, min(offset + length, FAR)
 
 
 def span_of(offset: int, length: int, size: int) -> tuple[int, int]:
-    """The bytes [start, stop) that are wanted. Raises `InvalidRange`, `InvalidArgument`."""
+    """Return the requested byte range as [start, stop). Raises `InvalidRange` or `InvalidArgument`."""
     if length < 0:
         raise InvalidArgument("length", length, "it is a number of bytes, or 0 for all up to the end")
     start = max(0, size + offset) if offset < 0 else offset
@@ -174,7 +174,7 @@ def write_token(after: str) -> str:
 
 
 def read_token(token: str) -> str:
-    """Raises `InvalidContinuationToken`."""
+    """Decode a page token to the name after which a listing continues. Raises `InvalidContinuationToken`."""
     if len(token) > _MAX_TOKEN_CHARACTERS:
         raise InvalidContinuationToken
     try:
@@ -196,7 +196,7 @@ def object_message(bucket: str, version: ObjectVersion) -> messages.Object:
 
 
 def describe_object(found: messages.Object, bucket: str, version: ObjectVersion) -> None:
-    """Into a message, which may be a part of another one. Only what is there: each field costs a small call time."""
+    """Fill an existing `Object` message from a version. Empty fields are skipped, because each one costs time."""
     headers, given = version.headers, found.headers
     found.bucket = bucket
     found.key = version.key
@@ -224,14 +224,14 @@ def put_message(result: PutResult | FormerPut, change: str) -> messages.PutObjec
 
 
 def _set_time(timestamp: Any, moment: datetime) -> None:
-    """`Timestamp.FromDatetime` for times with a zone, in a fifth of the time."""
+    """Set a `Timestamp` from an aware datetime. This is five times as fast as `Timestamp.FromDatetime`."""
     passed = moment - _EPOCH
     timestamp.seconds = passed.days * 86400 + passed.seconds
     timestamp.nanos = passed.microseconds * 1000
 
 
 def id_of(version_id: str | None) -> str:
-    """Of what was written or deleted; None: the bucket never kept versions."""
+    """Format the version id of a write or delete for a response. None, for an unversioned bucket, becomes ""."""
     return "" if version_id is None else version_id or _NULL
 
 

@@ -1,6 +1,7 @@
-"""ZedTokens: moments in the changes of a tenant's relationships, as SpiceDB's clients keep them.
+"""Encodes ZedTokens, which SpiceDB clients store to identify a point in a tenant's relationship history.
 
-A reply of `authzed.api.v1` names one from which a watch lacks nothing that the reply does not show.
+A watch that starts at the token of an `authzed.api.v1` response receives every change that the response did not
+reflect.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from dataplane.clock import SYSTEM_CLOCK, Clock
 from dataplane.errors import InvalidArgument
 
 LATELY_SECONDS: Final = 5.0
-"""Checks name a moment that is up to so old, as SpiceDB's do: a watch from there repeats some changes."""
+"""The maximum age of the token in a check response, as in SpiceDB. A watch from it may repeat some changes."""
 _TENANTS: Final = 10_000
 _VERSION: Final = "1"
 _BEGINNING: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -32,7 +33,7 @@ def write_token(moment: Moment) -> ZedToken:
 
 
 def read_token(token: ZedToken) -> Moment:
-    """Its epoch is the beginning of what the database says. Raises `InvalidArgument`."""
+    """Decode a token, whose epoch is a prefix of the database's. Raises `InvalidArgument` if it is malformed."""
     try:
         version, epoch, number, seconds = urlsafe_b64decode(token.token.encode()).decode("ascii").split("/")
         moment = Moment(epoch, int(number), _BEGINNING + timedelta(seconds=int(seconds)))
@@ -45,7 +46,7 @@ def read_token(token: ZedToken) -> Moment:
 
 
 def is_of(moment: Moment, epoch: str) -> bool:
-    """Whether the moment is one of this epoch of the database."""
+    """Return whether a decoded token belongs to the given epoch of the database."""
     return moment.epoch == epoch[:_EPOCH_CHARACTERS]
 
 
@@ -56,7 +57,7 @@ class RelationTokens:
         self._known: dict[int, tuple[float, ZedToken]] = {}
 
     async def now(self, tenant_id: int) -> ZedToken:
-        """For what is read after this."""
+        """Return a token for the tenant's latest change. Call this before the read that the token describes."""
         token = write_token(await self._relations.latest(tenant_id))
         if len(self._known) >= _TENANTS:
             self._known.clear()
@@ -64,6 +65,6 @@ class RelationTokens:
         return token
 
     async def lately(self, tenant_id: int) -> ZedToken:
-        """For what is read after this, and costs a question some seconds apart only."""
+        """Return a token like `now`, but from a cache, so that the database is queried only every few seconds."""
         good_until, token = self._known.get(tenant_id, (0.0, None))
         return token if token is not None and self._clock.monotonic() < good_until else await self.now(tenant_id)

@@ -42,7 +42,7 @@ from dataplane.watch.watches import Watches
 
 @dataclass(frozen=True, slots=True)
 class NativeService:
-    """`name` is the full one, as health checks and reflection want it."""
+    """A service that can be added to a server. `name` is fully qualified, for health checks and reflection."""
 
     name: str
     add_to: Callable[[grpc.aio.Server], None]
@@ -59,8 +59,11 @@ def native_services(
     watches: Watches | None = None,
     leases: Leases | None = None,
 ) -> list[NativeService]:
-    """Without `authorizer` and `objects` nothing that is in buckets is served, without `watches` no changes of them,
-    without `leases` none."""
+    """Return the services that the given components can support.
+
+    All services on buckets and objects need `authorizer` and `objects`. Watches and PersonalDB also need `watches`, and
+    leases need `leases`. The SpiceDB services need `relations`.
+    """
     if authorizer is None:
         callers = Callers(directory, jwt_secret, clock)
     else:

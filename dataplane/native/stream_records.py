@@ -1,7 +1,7 @@
-"""Where the records of an append stream are: each is an object whose key has its offset and number.
+"""Locates the records of an append stream. Each record is an object whose key contains its offset and number.
 
-The key of the next record follows from the last one alone, so of two writers that have seen the same end one creates it
-(`If-None-Match`), and the other looks again. A record without data is the end of a stream that was sealed.
+The key of the next record depends only on the last one. If two writers have seen the same last record, one creates the
+key with `If-None-Match` and the other retries. An empty record marks the end of a sealed stream.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ MAX_RECORDS: Final = 100_000
 FOLDER: Final = ".records/"
 _NAME: Final = re.compile(r"([0-9]{10})-([0-9]{6})")
 _LISTED: Final = 100
-"""Records that are looked at together in search of the last one."""
+"""The page size of the listings that search for the last record."""
 _REMEMBERED: Final = 4096
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Place:
-    """Of a record among those of its stream."""
+    """The position of a record in its stream, as a byte offset and a record number."""
 
     offset: int = 0
     number: int = 0
@@ -41,7 +41,7 @@ START: Final = Place()
 
 @dataclass(frozen=True, slots=True)
 class Stored:
-    """A record as it is listed. One without bytes is the end."""
+    """A record as it appears in a listing. A size of 0 denotes the end marker."""
 
     place: Place
     key: str
@@ -53,13 +53,13 @@ def record_key(stream: str, place: Place) -> str:
 
 
 def place_of(key: str) -> Place | None:
-    """None: it is no record's key."""
+    """Return the position encoded in a record's key, or None if it is not a record's key."""
     found = _NAME.fullmatch(key.rpartition("/")[2])
     return Place(int(found[1]), int(found[2])) if found else None
 
 
 def require_space(stream: str, place: Place, size: int) -> None:
-    """Raises `QuotaExceeded`."""
+    """Raise `QuotaExceeded` if a record of `size` bytes at `place` would exceed the limits of a stream."""
     if place.offset + size > MAX_STREAM_BYTES:
         raise QuotaExceeded(f"The size in bytes of the stream {stream!r}, which can be sealed,", MAX_STREAM_BYTES)
     if place.number >= MAX_RECORDS:
@@ -67,14 +67,14 @@ def require_space(stream: str, place: Place, size: int) -> None:
 
 
 class Records:
-    """Finds records. Remembers where streams ended last, and looks whether that is still true."""
+    """Lists the records of streams. It caches the last known end of each stream and verifies it on use."""
 
     def __init__(self, objects: ObjectLister) -> None:
         self._objects = objects
         self._ends: OrderedDict[tuple[int, str], Place] = OrderedDict()
 
     async def page(self, bucket: BucketRecord, stream: str, offset: int, limit: int) -> list[Stored]:
-        """The first ones that begin there or later. Raises `InvalidKey` for what is no record."""
+        """Return up to `limit` records from `offset` onward. Raises `InvalidKey` if another object is among them."""
         prefix = stream + FOLDER
         page = await self._objects.list_objects(bucket, prefix=prefix, after=f"{prefix}{offset:010d}-", limit=limit)
         return [_stored(stream, listed) for listed in page.objects]
@@ -95,7 +95,7 @@ class Records:
         return found[-1]
 
     async def _search(self, bucket: BucketRecord, stream: str, found: list[Stored]) -> list[Stored]:
-        """The last records, by halves. `found`: some that are there."""
+        """Find the last page of records by binary search on the offset, starting from the known records `found`."""
         behind = MAX_STREAM_BYTES + 1
         while True:
             middle = (found[-1].place.offset + behind) // 2

@@ -1,4 +1,4 @@
-"""What happens around every native call: request ids, metrics, the translation of errors, decoding."""
+"""Interceptors that add request ids, metrics, error translation and decoding to every native call."""
 
 from __future__ import annotations
 
@@ -10,5 +10,5 @@ from dataplane.native.interceptors.around import NativeInterceptor
 
 
 def native_interceptors() -> list[grpc.aio.ServerInterceptor[Any, Any]]:
-    """One for all of it: a small call notices each layer that it has to pass."""
+    """Return the server's interceptors. They are combined into one, because each layer slows down small calls."""
     return [NativeInterceptor()]

@@ -1,6 +1,6 @@
-"""The interceptor around every native call, whatever its arity.
+"""The interceptor that wraps every native call, unary or streaming.
 
-gRPC has four kinds of handlers; this is the only place that tells them apart. Must not know single methods.
+This is the only place that distinguishes gRPC's four kinds of handlers.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from dataplane.native.interceptors.request_id import REQUEST_ID_KEY, choose_requ
 from dataplane.native.long_message import deserializer_of, serializer_of
 
 Handler = Any
-"""`grpc.RpcMethodHandler`, which has no usable type."""
+"""An alias for `grpc.RpcMethodHandler`, which has no usable type annotations."""
 
 
 class NativeInterceptor(grpc.aio.ServerInterceptor):  # type: ignore[type-arg]
@@ -81,7 +81,7 @@ _SUCCEEDED: Final = grpc.StatusCode.OK.name
 
 
 def _begin(context: Any) -> float:
-    """Before the servicer runs, in the call's own task. Returns the time."""
+    """Assign the request id and return the start time. Must run in the call's own task, before the servicer."""
     made = choose_request_id(context.invocation_metadata() or ())
     request_id.set(made)
     context.set_trailing_metadata(((REQUEST_ID_KEY, made),))
@@ -89,13 +89,13 @@ def _begin(context: Any) -> float:
 
 
 def _count(method: str, context: Any, began: float) -> None:
-    """After a servicer that returned."""
+    """Record the metrics of a call whose servicer returned normally."""
     code = context.code()
     count_call(method, _SUCCEEDED if code is None else name_of(code), time.monotonic() - began)
 
 
 async def _fail(method: str, context: Any, began: float, error: BaseException) -> None:
-    """After one that raised. Raises `AbortError` in place of an error that has no status yet."""
+    """Record the metrics of a failed call. If the error has no status yet, set one, which raises `AbortError`."""
     try:
         if isinstance(error, Exception) and not isinstance(error, grpc.aio.AbortError):
             await answer_error(error, method, context)

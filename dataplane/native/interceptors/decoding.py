@@ -1,7 +1,7 @@
-"""Messages that are not what their method takes are the caller's mistake: INVALID_ARGUMENT, and nothing in the log.
+"""Rejects undecodable request messages with INVALID_ARGUMENT, without logging them.
 
-gRPC decodes before any interceptor's work begins and logs a failure as an error of ours, traceback and all; so here a
-failure becomes a value, and the value an error where the others look. Must not know single messages.
+gRPC decodes messages before any interceptor runs, and logs a failure as a server error with a traceback. The decoder
+therefore returns a placeholder, which is later raised as an error inside the interceptor.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from dataplane.errors import InvalidArgument
 
 
 class _Undecodable:
-    """Stands for a message that could not be read."""
+    """A placeholder for a message that could not be decoded."""
 
     def __init__(self, size_bytes: int) -> None:
         self.size_bytes = size_bytes
 
 
 def forgiving(decode: Callable[..., Any] | None) -> Callable[..., Any] | None:
-    """`decode` with a value for what it cannot read, which `checked` and `CheckedMessages` raise as an error."""
+    """Wrap `decode` to return a placeholder on failure, which `checked` and `CheckedMessages` turn into an error."""
     if decode is None:
         return None
 

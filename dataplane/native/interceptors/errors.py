@@ -1,4 +1,4 @@
-"""Exceptions of servicers as gRPC statuses. What is not a domain error is logged and told as INTERNAL, no more."""
+"""Converts servicer exceptions to gRPC statuses. Unexpected ones are logged and reported only as INTERNAL."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ logger = logging.getLogger(__name__)
 
 _UNIMPLEMENTED: Final = grpc.StatusCode.UNIMPLEMENTED
 MAX_DETAIL_CHARACTERS = 1000
-"""Details travel in a header; a key in them may be long."""
+"""The maximum length of the status details, which are sent in a header and may contain a long key."""
 
 
 async def answer_error(error: Exception, method: str, context: Any) -> None:
-    """Ends the call with the status of `error`: raises `AbortError`."""
+    """Abort the call with the status for `error`. This always raises `AbortError`."""
     made = request_id.get()
     if isinstance(error, DomainError):
         trailers = ((REQUEST_ID_KEY, made), (ERROR_NAME_KEY, type(error).__name__))

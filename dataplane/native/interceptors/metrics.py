@@ -31,7 +31,7 @@ def count_call(method: str, code: str, seconds: float) -> None:
 
 
 def name_of(code: Any, default: grpc.StatusCode = grpc.StatusCode.OK) -> str:
-    """The name of what a context calls its code: a `StatusCode`, its number, or nothing yet."""
+    """Return the name of a context's status code, which may be a `StatusCode`, its number, or unset."""
     if isinstance(code, grpc.StatusCode):
         return code.name
     return _NAMES.get(code, default.name) if code else default.name

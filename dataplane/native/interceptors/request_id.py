@@ -1,4 +1,4 @@
-"""Every native call has a request id: the caller's `x-request-id` or one made up; it comes back in the trailers."""
+"""Assigns each native call a request id, taken from `x-request-id` or generated, and returned in the trailers."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ REQUEST_ID_KEY: Final = "x-request-id"
 _HARMLESS_ID = re.compile(r"[A-Za-z0-9._:-]{1,64}").fullmatch
 
 request_id: contextvars.ContextVar[str] = contextvars.ContextVar("native_request_id", default="")
-"""Set in the call's own task."""
+"""The request id of the current call. It is set in the call's own task."""
 
 
 def choose_request_id(metadata: Iterable[tuple[str, str | bytes]]) -> str:

@@ -1,1 +1,1 @@
-"""One servicer per gRPC service: translates messages, decides nothing."""
+"""The servicers of the gRPC services, which translate messages and delegate to the authorizer and the engine."""

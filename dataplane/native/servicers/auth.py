@@ -1,4 +1,4 @@
-"""`anvil.v1.AuthService`: an app's credential for a bearer token."""
+"""Implements `anvil.v1.AuthService`, which exchanges an app's credential for a bearer token."""
 
 from __future__ import annotations
 

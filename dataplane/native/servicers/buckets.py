@@ -1,4 +1,4 @@
-"""`anvil.v1.BucketService`: the buckets of the caller's tenant."""
+"""Implements `anvil.v1.BucketService`, which manages the buckets of the caller's tenant."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`anvil.v1.LeaseService`: leases of users' own workers."""
+"""Implements `anvil.v1.LeaseService`, which provides leases for coordinating client applications."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _TOKEN: Final = re.compile(r"[!-~]{0,64}")
 
 
 class Leases(Protocol):
-    """`dataplane.metadata.tasks.user_lease_rows.UserLeases` is it."""
+    """The lease store, implemented by `dataplane.metadata.tasks.user_lease_rows.UserLeases`."""
 
     async def acquire(
         self, bucket: BucketRecord, name: str, owner: str, ttl_seconds: float, attempt: str = ""
@@ -36,7 +36,11 @@ class Leases(Protocol):
 
 
 class LeaseServicer(leases_pb2_grpc.LeaseServiceServicer):
-    """Calls ask for a permission only, as watches do. No object is written, so they are no changes in a journal."""
+    """Serves lease calls.
+
+    Like watches, they check a permission without taking a request slot. They write no objects, so they do not appear in
+    the journal.
+    """
 
     def __init__(self, callers: Callers, authorizer: Authorizer, leases: Leases) -> None:
         self._callers = callers
@@ -82,7 +86,7 @@ class LeaseServicer(leases_pb2_grpc.LeaseServiceServicer):
         return response
 
     async def _bucket(self, request: Any, context: Any, logged_as: str) -> BucketRecord:
-        """Where the caller may write an object of the lease's name."""
+        """Check that the caller may write an object with the lease's name, and return the bucket."""
         require_key(request.name)
         caller = await self._callers.caller(context)
         return await self._authorizer.check(

@@ -1,4 +1,4 @@
-"""`anvil.v1.LinkService`. A link is an empty object with a mark, which the gateway follows."""
+"""Implements `anvil.v1.LinkService`. A link is an empty object whose metadata names a target for the gateway."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from dataplane.objects.store import ObjectStore
 from dataplane.objects.whole_body import WholeBody
 
 LINK: Final = "anvil-link"
-"""As `s3gateway/operations/links.py` knows it."""
+"""The user metadata key that marks a link. It must match `s3gateway/operations/links.py`."""
 
 
 class LinkServicer(links_pb2_grpc.LinkServiceServicer):

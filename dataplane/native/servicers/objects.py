@@ -1,4 +1,4 @@
-"""`anvil.v1.ObjectService`: objects put, read, listed, copied and deleted by the engine that S3 has, too."""
+"""Implements `anvil.v1.ObjectService`, which puts, reads, lists, copies and deletes with the same engine as S3."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ from dataplane.native.v1 import objects_pb2_grpc
 from dataplane.objects.store import ObjectStore
 
 MAX_BATCH: Final = 1000
-"""Keys of one call."""
+"""The maximum number of keys in a batch call."""
 _DATA: Final = messages.GetObjectResponse.DATA_FIELD_NUMBER
 READS_AT_ONCE: Final = 8
-"""Objects of a batch that are read together: each holds up to `MAX_PIECE_BYTES`."""
+"""The number of objects of a batch that are read concurrently. Each takes up to `MAX_PIECE_BYTES` of memory."""
 
 
 class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
@@ -116,7 +116,10 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
             return values.object_message(request.bucket, await admitted.find_object())
 
     async def GetObject(self, request: messages.GetObjectRequest, context: Any) -> None:
-        """Writes by itself and yields nothing: where the caller goes away the read is closed at once."""
+        """Stream an object.
+
+        It writes to the context instead of yielding, so that a disconnect ends the read at once.
+        """
         caller = await self._callers.caller(context)
         values.require_key(request.key)
         query = values.query_of(request.version_id)
@@ -206,7 +209,7 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
 
 
 def _cut(piece: bytes | memoryview) -> list[memoryview]:
-    """Into what messages hold."""
+    """Split a buffer into views that each fit in one message."""
     most = values.MAX_PIECE_BYTES
     return [memoryview(piece)[place : place + most] for place in range(0, len(piece), most)]
 

@@ -1,4 +1,4 @@
-"""`authzed.api.v1.PermissionsService`: relationships and what follows from them, as SpiceDB's clients ask for it."""
+"""Implements SpiceDB's `authzed.api.v1.PermissionsService`, for relationships and permission checks."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ from dataplane.native.error_map import status_of
 from dataplane.native.relation_tokens import RelationTokens, write_token
 
 PAGE: Final = 1_000
-"""Relationships that are read together for a stream."""
+"""The number of relationships fetched per query for a streaming response."""
 MAX_CHECKS: Final = 1_000
-"""Of one bulk call."""
+"""The maximum number of checks in one bulk call."""
 
 
 class PermissionsServicer(service.PermissionsServiceServicer):
@@ -170,7 +170,7 @@ class PermissionsServicer(service.PermissionsServiceServicer):
     async def ImportBulkRelationships(
         self, requests: AsyncIterator[messages.ImportBulkRelationshipsRequest], context: Any
     ) -> messages.ImportBulkRelationshipsResponse:
-        """Each message is written by itself: what came before an error stays."""
+        """Import a stream of relationships. Each message is committed separately, so earlier ones survive an error."""
         loaded = 0
         async for request in requests:
             found = [values.relationship_of(each) for each in request.relationships]
@@ -211,7 +211,10 @@ class PermissionsServicer(service.PermissionsServiceServicer):
         return await self._callers.require_relations(context, [(RELATION_READ, each) for each in types])
 
     async def _writer(self, context: Any, types: set[str], conditions: list[Condition] | None = None) -> Principal:
-        """A condition tells whether there are relationships: it takes the permission to read them."""
+        """Authorize a write to relationships of `types` and return the principal.
+
+        Preconditions reveal whether relationships exist, so they also require read permission.
+        """
         rights = [(RELATION_WRITE, each) for each in types]
         rights += [(RELATION_READ, each.filter.object_type or EVERYTHING) for each in conditions or ()]
         return await self._callers.require_relations(context, rights)
@@ -219,7 +222,7 @@ class PermissionsServicer(service.PermissionsServiceServicer):
     async def _pages(
         self, caller: Principal, which: Filter, after: Relationship | None, limit: int, *, at_once: int = PAGE
     ) -> AsyncIterator[list[Relationship]]:
-        """`limit` 0: all of them."""
+        """Yield pages with up to `limit` matching relationships in total. A limit of 0 means all."""
         left = limit or sys.maxsize
         while True:
             wanted = min(at_once, PAGE, left)

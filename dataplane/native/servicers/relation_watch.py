@@ -1,4 +1,4 @@
-"""`authzed.api.v1.WatchService`: what changes in a tenant's relationships and schema, as SpiceDB's clients watch it."""
+"""Implements SpiceDB's `authzed.api.v1.WatchService`, which streams a tenant's relationship and schema changes."""
 
 from __future__ import annotations
 
@@ -30,25 +30,25 @@ from dataplane.watch.errors import WatchEnded
 from dataplane.watch.watches import PERMISSION_SECONDS
 
 CHECKPOINT_SECONDS: Final = 1.0
-"""As often as SpiceDB sends them, where nothing else is to be told."""
+"""The interval between checkpoints on an idle watch, the same as in SpiceDB."""
 MAX_FILTERS: Final = 100
 MAX_OF_TENANT: Final = 500
-"""Watches of a worker. `MAX_WATCHES` bounds those of all tenants."""
+"""The maximum number of watches per tenant in one worker. `MAX_WATCHES` limits the total of all tenants."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Wanted:
-    """What a client asked for."""
+    """The kinds of changes to which a client subscribed."""
 
     filters: Sequence[Filter]
-    """Any of them; none: everything."""
+    """The filters, of which an update must match at least one. Without filters, everything matches."""
     relationships: bool
     schema: bool
     checkpoints: bool
 
     @property
     def types(self) -> Collection[str]:
-        """That the caller must be allowed to read."""
+        """The object types that the caller must be allowed to read."""
         return {each.object_type or EVERYTHING for each in self.filters} or {EVERYTHING}
 
     def updates_of(self, change: RelationChange) -> list[Update]:
@@ -58,7 +58,7 @@ class _Wanted:
 
 
 class RelationWatchServicer(service.WatchServiceServicer):
-    """Writes its replies: as an asynchronous generator it would learn late that a call was cancelled."""
+    """Serves relationship watches. It writes to the context, since a generator would notice cancellation late."""
 
     def __init__(self, relations: Relations, callers: Callers) -> None:
         self._relations = relations
@@ -86,7 +86,7 @@ class RelationWatchServicer(service.WatchServiceServicer):
         raise WatchEnded
 
     async def _reader(self, context: Any, wanted: _Wanted) -> Principal:
-        """Raises what a call is refused with, now: the caller's token may have expired, its permission withdrawn."""
+        """Authenticate and authorize the caller. This is repeated, because tokens expire and grants can be revoked."""
         return await self._callers.require_relations(context, [(RELATION_READ, each) for each in wanted.types])
 
     @asynccontextmanager

@@ -1,4 +1,4 @@
-"""`authzed.api.v1.SchemaService`: the schema of a tenant's relationships."""
+"""Implements SpiceDB's `authzed.api.v1.SchemaService`, which reads and writes a tenant's relationship schema."""
 
 from __future__ import annotations
 

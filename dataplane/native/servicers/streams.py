@@ -1,4 +1,4 @@
-"""`anvil.v1.StreamService`: append streams, whose records are objects until they are sealed into one."""
+"""Implements `anvil.v1.StreamService`. Each appended record is an object until the stream is sealed into one."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ from dataplane.objects.store import ObjectStore
 from dataplane.objects.whole_body import WholeBody
 
 TRIES: Final = 32
-"""Of an append: each that fails means that another writer's succeeded."""
+"""The maximum number of attempts for an append. Each failed attempt means that another writer succeeded."""
 READS_AT_ONCE: Final = 8
-"""Records that are read together: each has up to `MAX_PIECE_BYTES`."""
+"""The number of records that are read concurrently. Each takes up to `MAX_PIECE_BYTES` of memory."""
 
 
 class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
@@ -57,7 +57,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
         return messages.AppendRecordResponse(offset=there.offset)
 
     async def ReadRecords(self, request: messages.ReadRecordsRequest, context: Any) -> None:
-        """Writes by itself and yields nothing, as `GetObject` does."""
+        """Stream the records from an offset. Like `GetObject`, it writes to the context instead of yielding."""
         limit = values.page_size_of(request.limit)
         if not 0 <= request.offset < 10**10:
             raise InvalidArgument("offset", request.offset, "give that of a record, or the end of the last one")
@@ -78,8 +78,11 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
                     await context.write(reply)
 
     async def SealStream(self, request: messages.SealStreamRequest, context: Any) -> messages.SealStreamResponse:
-        """The end is marked before anything is read, and the object is complete before any record is deleted: a call
-        that breaks off can be repeated."""
+        """Close a stream, combine its records into one object and delete them.
+
+        The end marker is written before anything is read, and the object is complete before any record is deleted, so
+        an interrupted call can be retried.
+        """
         caller, bucket = await self._writer(request, context)
         end = await self._end(caller, bucket, request.stream)
         [first] = await self._records.page(bucket, request.stream, 0, 1)
@@ -93,7 +96,10 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
     # --- Writing ---
 
     async def _writer(self, request: Any, context: Any) -> tuple[Caller, BucketRecord]:
-        """Who may write the first record: each one is asked for again."""
+        """Check that the caller may write the first record, and return the caller and the bucket.
+
+        Each record is authorized again when it is written.
+        """
         values.require_key(request.stream)
         caller = await self._callers.caller(context)
         key, headers = record_key(request.stream, START), values.headers_of_conditions(Guards(if_none_match=True))
@@ -101,7 +107,10 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
         return caller, await self._authorizer.check(first)
 
     async def _append(self, caller: Caller, bucket: BucketRecord, stream: str, data: bytes, guards: Guards) -> Place:
-        """Without data: the end. Raises `StreamSealed` behind one."""
+        """Append a record and return its position.
+
+        Empty `data` writes the end marker. Raises `StreamSealed` if the stream already has one.
+        """
         for _ in range(TRIES):
             last = await self._records.last(bucket, stream)
             if last is not None and not last.size:
@@ -122,7 +131,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
         raise OperationAborted(f"the stream {stream!r}")
 
     async def _end(self, caller: Caller, bucket: BucketRecord, stream: str) -> Place:
-        """Where the stream was sealed, now or before. Raises `NoSuchKey`."""
+        """Write the end marker unless it exists, and return its position. Raises `NoSuchKey` for an unknown stream."""
         if await self._records.last(bucket, stream) is None:
             raise NoSuchKey(stream)
         try:
@@ -133,7 +142,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
             return last.place
 
     async def _join(self, caller: Caller, request: messages.SealStreamRequest, end: Place) -> PutResult:
-        """Makes the object of all records."""
+        """Concatenate all records of the stream into one object."""
         key = request.stream
         described = objects_pb2.PutObjectHeader(
             headers=objects_pb2.Headers(content_type=request.content_type),
@@ -154,9 +163,9 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
                 return await self._objects.put(writing.bucket, key, body, attributes)
 
     async def _joined(self, caller: Caller, request: messages.SealStreamRequest, end: Place) -> PutResult:
-        """Return the object that an earlier seal made, if the caller may read it.
+        """Return the object that an earlier seal created, if the caller may read it.
 
-        The first record can also be missing because somebody deleted it. Then the other records are the only copy of
+        The first record can also be missing because a client deleted it. The other records are then the only copy of
         their data, so this raises `InvalidArgument` unless an object with the size of the stream exists.
         """
         try:
@@ -171,8 +180,11 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
         return PutResult(made.etag, version_id, made.checksum, made.size, made.last_modified)
 
     async def _delete(self, caller: Caller, bucket: BucketRecord, stream: str, end: Place) -> str:
-        """All records but the end, with their versions; the first one by itself, since it says that all are there. What
-        object lock protects stays. Returns what `change_of` does."""
+        """Delete all versions of all records except the end marker, and return the change number.
+
+        The first record is deleted before the others, because its presence means that all records exist. Versions that
+        Object Lock protects remain.
+        """
         limit, prefix = 1, record_key(stream, START).removesuffix(f"{START.offset:010d}-{START.number:06d}")
         after: str = ""
         version: str | None = None

@@ -1,4 +1,4 @@
-"""`anvil.v1.UploadService`: S3's multipart uploads."""
+"""Implements `anvil.v1.UploadService`, the native interface to S3 multipart uploads."""
 
 from __future__ import annotations
 

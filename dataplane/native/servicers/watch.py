@@ -1,4 +1,4 @@
-"""`anvil.v1.WatchService`: the changes of a bucket as they happen."""
+"""Implements `anvil.v1.WatchService`, which streams the changes in a bucket as they happen."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from dataplane.watch.wanted import EVERY_EVENT, Wanted
 from dataplane.watch.watches import Watches
 
 OLDEST_TOKEN_KEY: Final = "anvil-oldest-token"  # noqa: S105
-"""Trailing metadata of a call whose token has expired."""
+"""The trailing metadata key that carries the oldest valid token if the requested one has expired."""
 CHANGES_AT_ONCE: Final = 1_000
-"""In a message: clients refuse one of more than 4 MB, and a change takes up to 1.2 kB."""
+"""The maximum number of changes per message. Clients reject messages over 4 MB, and a change is up to 1.2 kB."""
 
 
 class WatchServicer(service.WatchServiceServicer):
-    """Writes its replies: as an asynchronous generator it would learn late that a call was cancelled."""
+    """Serves bucket watches. It writes to the context, because a generator would notice cancellation late."""
 
     def __init__(self, callers: Callers, authorizer: Authorizer, watches: Watches) -> None:
         self._watches = watches
@@ -72,7 +72,7 @@ class WatchServicer(service.WatchServiceServicer):
         raise WatchEnded
 
     async def _watchable(self, request: messages.WatchRequest, context: Any, *, logged_as: str = "") -> Watchable:
-        """Raises what a call is refused with, now: the caller's token may have expired, its permission withdrawn."""
+        """Authenticate and authorize the caller. This is repeated, because tokens expire and grants can be revoked."""
         caller = await self._callers.caller(context)
         query = {"prefix": request.prefix}
         return await self._authorizer.watch(

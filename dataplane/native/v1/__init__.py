@@ -1,1 +1,1 @@
-"""The native API's .proto files and what `make proto` compiles from them."""
+"""The .proto files of the native API and the code that `make proto` generates from them."""
