@@ -1,1 +1,1 @@
-"""Event notifications of buckets: who wants to know what, and what the message says. Pure."""
+"""The subscriptions and message formats of bucket event notifications."""

@@ -1,4 +1,4 @@
-"""A bucket's notification configuration as text, for the store of bucket documents, and back. Pure."""
+"""Converts a bucket's notification configuration to and from the JSON that is stored as a bucket document."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def write_subscriptions(subscriptions: Iterable[Subscription]) -> str:
 
 
 def read_subscriptions(text: str) -> tuple[Subscription, ...]:
-    """Takes what it knows: what a newer version added does not keep events back."""
+    """Parse stored subscriptions. Fields added by a newer release are ignored, so that events are still delivered."""
     return tuple(
         Subscription(
             id=each["id"],

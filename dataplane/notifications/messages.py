@@ -1,7 +1,9 @@
-"""The messages: S3's event records, its test event, and the signature that proves where they come from. Pure.
+"""Builds S3 event records, the test event and the signature that authenticates a notification.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/notification-content-structure.html. The journal does not
-say who made a request, nor from where: the fields for that are there, for those who parse strictly, and tell nothing.
+The journal does not record a request's principal or address. Those fields are present for strict parsers, but contain
+placeholders.
+
+Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/notification-content-structure.html
 """
 
 from __future__ import annotations
@@ -35,18 +37,18 @@ EVENT_OF: Final[Mapping[int, str]] = {
     JournalKind.RESTORE_BEGUN: "s3:ObjectRestore:Post",
     JournalKind.RESTORED: "s3:ObjectRestore:Completed",
 }
-"""What S3 calls an event of the journal. Of the others nobody is notified."""
+"""The S3 event name for each kind of journal event. Other kinds cause no notification."""
 
 GONE: Final = ("s3:ObjectRemoved:", "s3:LifecycleExpiration:")
-"""How the events begin that leave no object."""
+"""The name prefixes of events that remove an object."""
 _VERSION: Final = "2.5"
-"""Of the records of all events. It added `awsGeneratedTags`, which are there only where AWS has tagged the bucket."""
+"""The `eventVersion` of all records. 2.5 added `awsGeneratedTags`, which only buckets tagged by AWS have."""
 _UNKNOWN_ADDRESS: Final = "0.0.0.0"  # noqa: S104  nobody listens there
 _SERVICE: Final = "s3.amazonaws.com"
 
 
 def event_record(event: JournalEvent, bucket: BucketRecord, subscription_id: str) -> dict[str, Any]:
-    """An entry of `Records`. Of two with the same key the one with the greater `sequencer` came later."""
+    """Return the `Records` entry for a journal event. For one key, a greater `sequencer` means a later event."""
     name = EVENT_OF[event.kind]
     described: dict[str, Any] = {"key": quote_plus(event.key, safe="/")}
     if not name.startswith(GONE):
@@ -88,12 +90,12 @@ def _record(
 
 
 def sequencer(event: JournalEvent) -> str:
-    """Of two with the same key the greater text came later."""
+    """Return the event's S3 sequencer. For one key, the lexicographically greater value is the later event."""
     return f"{event.id:016X}"
 
 
 def greeting(bucket: BucketRecord, moment: datetime, request_id: str, host_id: str) -> dict[str, Any]:
-    """What a destination gets when a configuration that names it is put."""
+    """Return the `s3:TestEvent` that a destination receives when a configuration that names it is stored."""
     return {
         "Service": "Amazon S3",
         "Event": "s3:TestEvent",
@@ -109,7 +111,10 @@ def message_body(message: Mapping[str, Any]) -> bytes:
 
 
 def signature(secret: str, body: bytes, epoch_seconds: int) -> str:
-    """Of the header: a receiver computes the same over the time, a dot and the body, and refuses old times."""
+    """Return the value of the signature header, with an HMAC-SHA256 of the timestamp, a dot and the body.
+
+    The receiver should recompute it and reject old timestamps.
+    """
     signed = b"%d.%b" % (epoch_seconds, body)
     return f"t={epoch_seconds},sha256={hmac.digest(secret.encode(), signed, hashlib.sha256).hex()}"
 

@@ -1,7 +1,7 @@
-"""What a bucket's notification configuration asks for: which events of which keys go to which webhook. Pure.
+"""Matches events against a bucket's notification configuration, which routes them to webhooks by type and key.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/notification-how-to-event-types-and-destinations.html and
-https://docs.aws.amazon.com/AmazonS3/latest/userguide/notification-how-to-filtering.html. Must not know: XML, webhooks.
+Sources: https://docs.aws.amazon.com/AmazonS3/latest/userguide/notification-how-to-event-types-and-destinations.html and
+https://docs.aws.amazon.com/AmazonS3/latest/userguide/notification-how-to-filtering.html
 """
 
 from __future__ import annotations
@@ -48,14 +48,14 @@ SUPPORTED_EVENTS: Final = frozenset(
         "Replication:OperationReplicatedAfterThreshold",
     )
 )
-"""All that a configuration may name; some never happen here, as on AWS in a bucket that is not replicated."""
+"""The event names that a configuration may use. Some are accepted for compatibility but never occur."""
 
 
 @dataclass(frozen=True, slots=True)
 class Destination:
-    """A webhook, by the ARN of a topic, queue or function: `arn:aws:sns:<region>:<tenant>:<name>`.
+    """A webhook, identified by the ARN of a topic, queue or function, such as `arn:aws:sns:<region>:<tenant>:<name>`.
 
-    Or as MinIO names it, whose ARNs leave the tenant out: `arn:minio:sqs:<region>:<name>:webhook`.
+    MinIO's form, which omits the tenant, is also accepted: `arn:minio:sqs:<region>:<name>:webhook`.
     """
 
     arn: str
@@ -65,7 +65,10 @@ class Destination:
         return self.arn.split(":")[2]
 
     def among(self, webhooks: Mapping[str, int], bucket: BucketRecord) -> int | None:
-        """The id of the webhook that is meant. `webhooks` are those of the bucket's tenant; others are not reached."""
+        """Return the id of the webhook that the ARN names, or None.
+
+        `webhooks` maps the names of the bucket owner's webhooks to ids. Other tenants' webhooks cannot be reached.
+        """
         _, partition, _, _, tenant, *_, name = self.arn.split(":")
         if partition == "minio":
             tenant, name = bucket.tenant_name, tenant
@@ -74,18 +77,21 @@ class Destination:
 
 @dataclass(frozen=True, slots=True)
 class Subscription:
-    """One configuration. A prefix or suffix of None was not given, which is as good as "" but shown differently."""
+    """One entry of a notification configuration.
+
+    A prefix or suffix of None was not specified. It matches like "", but is displayed differently.
+    """
 
     id: str
     destination: Destination
     events: tuple[str, ...]
     since: datetime
-    """By the journal's clock: what happened before is not notified."""
+    """The start time of the subscription, on the journal's clock. Earlier events are not sent."""
     prefix: str | None = None
     suffix: str | None = None
 
     def wants(self, event: str, key: str, moment: datetime) -> bool:
-        """`event` as in `SUPPORTED_EVENTS`, never a wildcard."""
+        """Return whether the subscription matches an event. `event` is in `SUPPORTED_EVENTS` and is not a wildcard."""
         return (
             moment >= self.since
             and any(covers(wanted, event) for wanted in self.events)
@@ -95,7 +101,7 @@ class Subscription:
 
 
 def overlapping(subscriptions: Sequence[Subscription]) -> tuple[Subscription, Subscription] | None:
-    """Two that some event of some key would both match, which S3 does not allow."""
+    """Return two subscriptions that could match the same event and key, which S3 forbids, or None."""
     single = [event for event in SUPPORTED_EVENTS if not event.endswith(":*")]
     wanted = [{event for event in single if any(covers(each, event) for each in one.events)} for one in subscriptions]
     for (one, events), (other, others) in combinations(zip(subscriptions, wanted, strict=True), 2):
@@ -105,9 +111,10 @@ def overlapping(subscriptions: Sequence[Subscription]) -> tuple[Subscription, Su
 
 
 def replacing(former: Iterable[Subscription], fresh: Iterable[Subscription]) -> tuple[Subscription, ...]:
-    """`fresh`, where a destination that was notified before goes on where it was.
+    """Return `fresh`, with the earlier start time for each destination that `former` already had.
 
-    Else an event that both configurations want would be lost if it was not looked at before they changed places.
+    Otherwise, an event that matches both configurations would be lost if it was still unprocessed at the time of the
+    change.
     """
     since: dict[Destination, datetime] = {}
     for each in former:
@@ -116,12 +123,12 @@ def replacing(former: Iterable[Subscription], fresh: Iterable[Subscription]) -> 
 
 
 def covers(wanted: str, event: str) -> bool:
-    """`wanted` may be a wildcard, `event` not."""
+    """Return whether the name or wildcard `wanted` matches the concrete event name `event`."""
     return wanted == event or (wanted.endswith(":*") and event.startswith(wanted[:-1]))
 
 
 def _share_key(one: Subscription, other: Subscription) -> bool:
-    """Two prefixes have a key in common where one begins with the other; suffixes alike."""
+    """Return whether some key could match the prefix and suffix filters of both subscriptions."""
     prefixes = product(_readings(one.prefix), _readings(other.prefix))
     suffixes = product(_readings(one.suffix), _readings(other.suffix))
     return any(a.startswith(b) or b.startswith(a) for a, b in prefixes) and any(
