@@ -1,1 +1,1 @@
-"""The engine's facade: objects put, read, copied, deleted, uploaded in parts. Knows no wire and no HTTP."""
+"""The storage engine's protocol-independent interface for puts, reads, copies, deletes and multipart uploads."""

@@ -1,8 +1,9 @@
-"""Checksums the engine makes itself: of what it re-reads, and of an object from those of its parts. Pure.
+"""Computes checksums in the engine, for data that it re-reads and for multipart objects from their parts.
 
-FULL_OBJECT checksums of CRCs are combined from the parts' without reading a byte; COMPOSITE ones are the
-checksum of the parts' checksums, with `-N`. Values are base64, as on the wire.
-Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/checking-object-integrity.html.
+A FULL_OBJECT CRC is combined from the parts' CRCs without reading any data. A COMPOSITE checksum is the checksum of the
+parts' checksums, with the suffix `-N`. Values are base64, as on the wire.
+
+Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/checking-object-integrity.html
 """
 
 from __future__ import annotations
@@ -28,19 +29,25 @@ def result_of(algorithm: ChecksumAlgorithm, running: RunningDigest) -> Checksum:
 
 
 def default_type(algorithm: ChecksumAlgorithm) -> ChecksumType:
-    """The type of a multipart upload that named an algorithm only."""
+    """Return the checksum type of a multipart upload that specified only an algorithm."""
     return ChecksumType.FULL_OBJECT if algorithm is ChecksumAlgorithm.CRC64NVME else ChecksumType.COMPOSITE
 
 
 def can_be(algorithm: ChecksumAlgorithm, kind: ChecksumType) -> bool:
-    """Whether multipart uploads may have this pair: hashes cannot be combined, CRC64NVME is never composite."""
+    """Return whether a multipart upload may use this algorithm and type.
+
+    Only CRCs can be FULL_OBJECT, and CRC64NVME cannot be COMPOSITE.
+    """
     if kind is ChecksumType.FULL_OBJECT:
         return algorithm in _CRC_COMBINERS
     return algorithm is not ChecksumAlgorithm.CRC64NVME
 
 
 def of_parts(algorithm: ChecksumAlgorithm, kind: ChecksumType, parts: Sequence[PartRecord]) -> Checksum | None:
-    """The object's checksum, or None where a part has none of this algorithm. Of hidden ones it is hidden too."""
+    """Return an object's checksum from those of its parts, or None if a part has none with this algorithm.
+
+    If the parts' checksums are encrypted, the value is the placeholder `SEALED_VALUE`.
+    """
     digests: list[bytes] = []
     for part in parts:
         if part.checksum is None or part.checksum.algorithm is not algorithm:

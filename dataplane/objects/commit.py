@@ -1,8 +1,8 @@
-"""The moment between a durable body and its metadata: what becomes of the shards, whatever happens.
+"""Commits the metadata of a durably stored body, and handles its shards if the commit fails.
 
-A refused commit removes the shards. A commit whose outcome is unknown keeps them: they may be referred to; if
-not, the orphan sweep takes them. A caller that goes away does not interrupt a commit.
-Must not know: what is committed.
+If the commit is rejected, the shards are removed. If its outcome is unknown, they remain, because they may be
+referenced. The orphan sweep removes them if they are not. Cancelling the caller does not interrupt a commit that has
+shards.
 """
 
 from __future__ import annotations
@@ -23,18 +23,18 @@ Result = TypeVar("Result")
 
 
 class Committer:
-    """Runs commits to their end; one per process."""
+    """Runs metadata commits to completion. Each process has one instance."""
 
     def __init__(self) -> None:
         self._running: set[asyncio.Task[Any]] = set()
 
     async def close(self) -> None:
-        """Waits for the commits under way."""
+        """Wait for the commits that are in progress."""
         if self._running:
             await asyncio.wait(self._running)
 
     async def commit(self, stored: StoredBody, work: Callable[[], Awaitable[Result]]) -> Result:
-        """Awaits `work`, the metadata's transaction for the body `stored`. Raises what it raises."""
+        """Run `work`, the metadata transaction for the body `stored`, and return its result or raise its error."""
         hit("objects.before_commit")
         if stored.writer is None:
             # Nothing to clean up: no task needed.

@@ -1,8 +1,8 @@
-"""The port through which background work reads and writes objects on somebody's behalf.
+"""The interface through which background jobs read and write objects on behalf of a principal.
 
 Jobs have no access to the engine's writes. They present a mandate, and `s3gateway/delegation/` takes each operation
-through the steps of the matching S3 request: key checks, authorization, public access block, default encryption,
-object lock, quota and the bucket's access log. Every method raises the `DomainError` that the request would get.
+through the steps of the matching S3 request: key checks, authorization, public access block, default encryption, object
+lock, quota and the bucket's access log. Every method raises the `DomainError` that the request would get.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from dataplane.access.mandates import Mandate
 from dataplane.contracts import BucketRecord, ObjectVersion
 
 IsReplicated = Callable[[str, str | None], Awaitable[bool]]
-"""Says whether the source's object with this key and version id is replicated to the same destination."""
+"""A callback that returns whether a source object, by key and version id, is replicated to the same destination."""
 
 
 class Delegate(Protocol):
-    """Acts as one principal, with the rights that the principal had when the delegate was made."""
+    """Acts as one principal, with the rights that the principal had when the delegate was created."""
 
     async def require_read(self, bucket: BucketRecord, key: str) -> None:
         """Raise `AccessDenied` unless the principal may get `key`, whether or not an object has that key."""

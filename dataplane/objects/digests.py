@@ -1,8 +1,8 @@
-"""Running digests fed while a body streams by: the slow ones in threads, the fast ones inline.
+"""Updates digests while a body is streamed, with slow algorithms in threads and fast ones inline.
 
-A digest is fed each byte once, in order. Digests that say `parallel` (MD5, SHA) run in a bounded pool, in
-pieces large enough to be worth the hop; what is small is fed inline. At most one piece per digest is under
-way, so a body cannot outrun its digests. Must not know: what they are compared with.
+Each digest receives every byte once, in order. Digests marked `parallel` (MD5, SHA) run in a bounded thread pool if the
+piece is large enough to justify the handoff. At most one piece per digest is in progress, so a body cannot outrun its
+digests.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from blake3 import blake3
 from dataplane.ports import Digest
 
 PARALLEL_PIECE_BYTES = 256 << 10
-"""From here on a piece goes to a thread: 0.3 ms of MD5 against some 0.05 ms for the hop."""
+"""The minimum piece size for hashing in a thread. Its MD5 takes 0.3 ms, and the handoff about 0.05 ms."""
 
 
 class ContentHash:
-    """BLAKE3 as a digest of `dataplane.ports`."""
+    """A BLAKE3 hash with the `dataplane.ports.Digest` interface."""
 
     parallel = True
 
@@ -35,7 +35,7 @@ class ContentHash:
 
 
 class DigestFeed:
-    """Feeds one body to its digests; for one task."""
+    """Feeds one body to its digests. It must be used by a single task."""
 
     def __init__(self, digests: Sequence[Digest], pool: Executor) -> None:
         slow = [digest for digest in digests if digest.parallel]
@@ -46,7 +46,7 @@ class DigestFeed:
         self._running: list[asyncio.Future[None]] = []
 
     async def feed(self, data: bytes) -> None:
-        """Returns when the piece before is done and this one is on its way."""
+        """Wait until the previous piece has been hashed, then start hashing `data`."""
         await self.drain()
         if len(data) >= PARALLEL_PIECE_BYTES:
             loop = asyncio.get_running_loop()
@@ -57,7 +57,7 @@ class DigestFeed:
         _update(self._inline, data)
 
     async def drain(self) -> None:
-        """Returns when every digest has seen everything."""
+        """Wait until every digest has processed all data fed so far."""
         while self._running:
             await self._running[-1]
             self._running.pop()

@@ -1,7 +1,4 @@
-"""Versions found and read: which version a request means, and its plain bytes wherever they lie.
-
-Must not know: conditions and ranges of requests, HTTP.
-"""
+"""Resolves a request to an object version and reads its plaintext from the database row or from shards."""
 
 from __future__ import annotations
 
@@ -34,7 +31,7 @@ class Extent:
 
 
 class Reading:
-    """Finds and reads versions; one per process."""
+    """Finds and reads object versions. Each process has one instance."""
 
     def __init__(self, metadata: Metadata, shards: ShardReader, envelope: Envelope) -> None:
         self.under_way = LongReads(metadata.postpone_removal)
@@ -45,12 +42,13 @@ class Reading:
     async def find(
         self, bucket: BucketRecord, key: str, version_id: str | None, *, content: bool, wanted: Portion | None = None
     ) -> ObjectVersion:
-        """The current version (None), or the named one ("" is the null version); never a delete marker.
+        """Return the requested version, which is never a delete marker.
 
-        `wanted`: of the parts of a multipart object only those that hold these bytes.
+        A `version_id` of None means the current version, and "" the null version. With `wanted`, only the parts that
+        contain those bytes are loaded.
 
-        Raises `NoSuchBucket`, `NoSuchKey` (which names a marker that hides the key), `NoSuchVersion`,
-        `MarkerNotAllowed`, `InvalidArgument` for an id in a bucket that never had versioning.
+        Raises `NoSuchBucket`, `NoSuchKey` (with the id of the delete marker, if one is current), `NoSuchVersion`,
+        `MarkerNotAllowed`, or `InvalidArgument` for an id in a bucket that never had versioning.
         """
         if wanted is not None:
             version = await self._metadata.lookup_range(bucket, key, version_id, wanted)
@@ -74,7 +72,7 @@ class Reading:
         return version
 
     def inline_bytes(self, version: ObjectVersion) -> bytes:
-        """The plain bytes of a version that is kept inline. Raises `ObjectDamaged`, `EncryptionKeyMissing`."""
+        """Return the plaintext of a version that is stored inline. Raises `ObjectDamaged` or `EncryptionKeyMissing`."""
         if version.inline is None:
             raise ValueError(f"the version of {version.key!r} is not kept inline")
         try:
@@ -87,9 +85,9 @@ class Reading:
         return data if version.seal is None else key_of(version.seal, version.key).transform(None)(data)
 
     async def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
-        """The plain bytes [start, stop), verified, in pieces of at most one segment.
+        """Yield the verified plaintext bytes [start, stop) in pieces of at most one segment.
 
-        Close the iterator where it is not read to its end. Raises `ObjectDamaged`, `EncryptionKeyMissing`,
+        Close the iterator if it is not read to the end. Raises `ObjectDamaged`, `EncryptionKeyMissing` or
         `CustomerKeyNeeded`.
         """
         if not 0 <= start <= stop <= version.size:
@@ -112,7 +110,7 @@ class Reading:
 
 
 def extents(version: ObjectVersion, start: int, stop: int) -> list[Extent]:
-    """Where the bytes [start, stop) of a version lie, in order; none for an inline body."""
+    """Return the blob extents that hold the bytes [start, stop) of a version, in order. An inline body has none."""
     if version.blob is not None:
         return [Extent(version.blob, start, stop)] if start < stop else []
     found = []

@@ -1,9 +1,8 @@
-"""A body received and made durable: inline if it is small, else a blob; verified before it counts.
+"""Receives and verifies a body, and stores it inline if it is small or as a durable blob otherwise.
 
-Cuts the stream into segments and overlaps receiving, digests and writing: while a segment is hashed in
-threads and written to the stores, the next one arrives. The last shards are synced while the digests finish;
-where a digest turns out wrong they are removed again. Nothing is committed here.
-Must not know: buckets, keys, metadata.
+The stream is split into segments, and the next one is received while the previous one is hashed in threads and written
+to the stores. The last shards are synced while the digests finish, and are removed if a digest does not match. The
+caller commits the metadata.
 """
 
 from __future__ import annotations
@@ -23,16 +22,16 @@ from dataplane.shards.writer import BlobWriter, ShardWriter
 Piece = bytes | bytearray | memoryview
 
 SMALL_PIECE_BYTES = 4096
-"""Smaller pieces are copied together: a client that sends single bytes must not cost an object for each of them."""
+"""The size below which pieces are coalesced, so that a client sending single bytes cannot cost one object each."""
 
 
 @dataclass(frozen=True, slots=True)
 class StoredBody:
-    """A verified body: `inline`, or `blob` durable at quorum, which `discard` removes again."""
+    """A verified, uncommitted body. It is either `inline` or a `blob` that is durable at write quorum."""
 
     size: int
     etag: str
-    """The MD5 of the bytes, or what the object's key makes of it."""
+    """The MD5 of the data, or a value derived from it with the object's encryption key."""
     checksum: Checksum | None
     inline: InlineBody | None = None
     blob: BlobRecord | None = None
@@ -40,13 +39,13 @@ class StoredBody:
     writer: BlobWriter | None = None
 
     async def discard(self) -> None:
-        """Removes the shards of a body that was refused. Does not raise."""
+        """Remove the shards of a body whose commit was rejected. This never raises."""
         if self.writer is not None:
             await self.writer.discard()
 
 
 class Ingest:
-    """Takes bodies in; one per process."""
+    """Receives and stores request bodies. Each process has one instance."""
 
     def __init__(
         self, shards: ShardWriter, envelope: Envelope, digest_pool: Executor, settings: ObjectSettings
@@ -60,12 +59,13 @@ class Ingest:
     async def take(
         self, body: Body, *, inline: bool, key: ObjectKey | None = None, profile: Profile | None = None
     ) -> StoredBody:
-        """Receives all of `body`. `inline` False makes a blob of any size (parts of an upload are blobs).
+        """Receive, verify and store all of `body`.
 
-        `key`: the object's own, where it is sealed; size and checksum are of the plain bytes all the same.
-        `profile`: the bucket's own.
+        If `inline` is false, even a small body becomes a blob, as upload parts require. `key` is the object's SSE-C or
+        SSE-KMS encryption key. The size and checksum always describe the plaintext. `profile` is the requested erasure
+        coding profile.
 
-        Raises what the body raises, `StorageFull`, `QuorumNotReached`; nothing is left behind then.
+        Raises the body's errors, `StorageFull` or `QuorumNotReached`, and then leaves no shards behind.
         """
         limit = min(self._settings.inline_bytes, self._segment_bytes) if inline else -1
         pieces: list[Piece] = []
@@ -114,7 +114,7 @@ def _keep(pieces: list[Piece], piece: Piece) -> None:
 
 
 class _BlobIntake:
-    """One body on its way to shards; for one task."""
+    """Splits one body into segments and writes them as a blob. It must be used by a single task."""
 
     def __init__(
         self,
@@ -140,7 +140,7 @@ class _BlobIntake:
         self._announced = body.length or 0
 
     async def add(self, pieces: Sequence[Piece]) -> None:
-        """A segment leaves when it is known not to be the last: more has come, or more was announced."""
+        """Buffer the pieces and write each full segment once more data has arrived or is announced to follow it."""
         for piece in pieces:
             _keep(self._pieces, piece)
             self._held += len(piece)
@@ -172,7 +172,7 @@ class _BlobIntake:
         await self._writer.write(segment, last=last)
 
     def _cut(self) -> bytes:
-        """Takes the first segment off what is held; the piece that crosses its end is not copied twice."""
+        """Remove the first segment from the buffer and return it. A piece that spans its end is not copied twice."""
         taken: list[Piece] = []
         missing = self._segment_bytes
         for position, piece in enumerate(self._pieces):

@@ -1,8 +1,7 @@
-"""Reads that outlast their object: a version may be deleted or replaced while somebody is still downloading it.
+"""Protects downloads whose version is deleted or replaced while they are still running.
 
-Its shards stay for a grace after that. Whoever reads for longer asks again and again for as much more, so that a
-download ends with the bytes it began with, however large the object and however slow the client.
-Must not know: how shards are removed.
+The shards of such a version remain for a grace period. Long reads restart that period repeatedly, so that a download
+finishes with the data it started with, regardless of the object's size and the client's speed.
 """
 
 from __future__ import annotations
@@ -13,11 +12,11 @@ from uuid import UUID
 from dataplane.contracts import ObjectVersion
 
 LOOKS_IN_A_GRACE = 4
-"""A read is asked for from the second look on, so at the latest when half of the grace is over."""
+"""The number of checks per grace period. A read is protected from its second check, within half the period."""
 
 
 class LongReads:
-    """The reads of one process."""
+    """Tracks the reads in progress in one process."""
 
     def __init__(self, postpone_removal: Callable[[Collection[UUID]], Awaitable[None]]) -> None:
         self._postpone_removal = postpone_removal
@@ -25,7 +24,7 @@ class LongReads:
         self._seen: set[object] = set()
 
     def begin(self, version: ObjectVersion) -> object:
-        """Returns what `end` takes."""
+        """Register a read and return a handle to pass to `end`."""
         read = object()
         self._reads[read] = version
         return read
@@ -34,7 +33,7 @@ class LongReads:
         del self._reads[read]
 
     async def keep(self) -> None:
-        """Lets what is being read stay; to be called `LOOKS_IN_A_GRACE` times in a grace."""
+        """Postpone deleting the shards of long-running reads. Call this `LOOKS_IN_A_GRACE` times per grace period."""
         long = [version for read, version in self._reads.items() if read in self._seen]
         self._seen = set(self._reads)
         blobs = [part.blob for version in long for part in version.parts]

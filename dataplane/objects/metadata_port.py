@@ -1,7 +1,7 @@
-"""What the engine asks of the regional metadata; `dataplane.metadata.store.MetadataStore` is it.
+"""The engine's interface to the regional metadata, implemented by `dataplane.metadata.store.MetadataStore`.
 
-A protocol, so that the engine's rules are tested without a database. All methods raise `DomainError`s. Only
-`MetadataUnavailable` leaves open whether a commit happened; every other one means it did not.
+The protocol lets the engine be tested without a database. All methods raise `DomainError`s. After
+`MetadataUnavailable`, a commit may or may not have happened. Any other error means that it did not.
 """
 
 from __future__ import annotations
@@ -115,7 +115,7 @@ class Metadata(Protocol):
     async def complete_upload(
         self, bucket: BucketRecord, upload_id: str, new: NewVersion, conditions: WriteConditions = NO_CONDITIONS
     ) -> Committed:
-        """Repeated after success with the same ETag it answers the same; `new.parts` may be empty then."""
+        """Commit an upload. A repeated call with the same ETag returns the same result and needs no `new.parts`."""
         ...
 
     async def abort_upload(self, bucket: BucketRecord, upload_id: str) -> None: ...
@@ -127,7 +127,7 @@ class Metadata(Protocol):
     async def set_object_lock(self, bucket_id: int, default: DefaultRetention | None) -> None: ...
 
     async def postpone_removal(self, shards_ids: Collection[UUID]) -> None:
-        """Shards with these ids that nothing refers to any more stay for another whole grace."""
+        """Restart the deletion grace period of the unreferenced shards with the given ids."""
         ...
 
     async def put_retention(
@@ -152,12 +152,12 @@ class Metadata(Protocol):
 
 
 class ReleasedBlobs(Protocol):
-    """What the DeleteObject job asks of the regional metadata."""
+    """The metadata operations that the DeleteObject job needs."""
 
     async def released_blob(self, blob_id: UUID) -> BlobRecord | None:
-        """The blob if nothing refers to it; None where it is referred to or its row is gone."""
+        """Return an unreferenced blob, or None if it is still referenced or its row is gone."""
         ...
 
     async def forget_blob(self, blob_id: UUID) -> None:
-        """Deletes the row of a blob that nothing refers to; idempotent."""
+        """Delete the row of an unreferenced blob. This is idempotent."""
         ...

@@ -1,7 +1,4 @@
-"""Uploads in parts: each part a blob of its own, completed by naming them; no byte moves.
-
-Must not know: HTTP, XML.
-"""
+"""Implements multipart uploads. Each part is a separate blob, so completing an upload moves no data."""
 
 from __future__ import annotations
 
@@ -52,7 +49,7 @@ _NOTHING = ObjectAttributes()
 
 
 class Uploading:
-    """Uploads in parts; one per process."""
+    """Performs the steps of multipart uploads. Each process has one instance."""
 
     def __init__(
         self, metadata: Metadata, ingest: Ingest, committer: Committer, reread: Reread, settings: ObjectSettings
@@ -71,7 +68,7 @@ class Uploading:
         algorithm: ChecksumAlgorithm | None,
         kind: ChecksumType | None,
     ) -> UploadRecord:
-        """Raises `InvalidArgument` for a checksum type that the algorithm cannot have."""
+        """Start an upload. Raises `InvalidArgument` if the checksum type does not suit the algorithm."""
         if algorithm is not None:
             kind = kind or default_type(algorithm)
             if not can_be(algorithm, kind):
@@ -81,7 +78,7 @@ class Uploading:
         return await self._metadata.create_upload(bucket, key, attributes, algorithm, kind)
 
     async def is_open(self, bucket: BucketRecord, key: str, upload_id: str) -> bool:
-        """Whether it was neither completed nor aborted."""
+        """Return whether the upload exists and has been neither completed nor aborted."""
         try:
             await self._metadata.upload(bucket, key, upload_id)
         except NoSuchUpload:
@@ -91,9 +88,10 @@ class Uploading:
     async def put_part(
         self, bucket: BucketRecord, key: str, upload_id: str, number: int, body: Body, *, seal: ObjectSeal | None
     ) -> PartRecord:
-        """Replaces an earlier part of the same number. Raises `NoSuchUpload` and what the body raises.
+        """Store a part, replacing any earlier one with the same number.
 
-        `seal`: the upload's, opened; `CustomerKeyNeeded` where it has one and none is given.
+        `seal` is the upload's opened seal. Raises `CustomerKeyNeeded` if the upload has a seal and none is given,
+        `NoSuchUpload`, or the body's errors.
         """
         self._check_number(number)
         upload = await self._metadata.upload(bucket, key, upload_id)
@@ -111,10 +109,11 @@ class Uploading:
         stop: int,
         seal: ObjectSeal | None,
     ) -> PartRecord:
-        """The bytes [start, stop) of `source` as a part: shared where they are exactly one blob, else re-read.
+        """Store the bytes [start, stop) of `source` as a part.
 
-        Sealed ones are never shared: the parts of an upload have one object key. Nor are those that a node has not
-        encrypted that does so by now.
+        If the range is exactly one blob, that blob is shared. Otherwise the data is copied. SSE-C and SSE-KMS data is
+        always copied, because all parts of an upload use one object key. So is unencrypted data if the node now
+        encrypts at rest.
         """
         self._check_number(number)
         upload = await self._metadata.upload(bucket, key, upload_id)
@@ -143,12 +142,13 @@ class Uploading:
         object_size: int | None,
         seal: ObjectSeal | None,
     ) -> PutResult:
-        """Makes the named parts the object, at once; those not named are released.
+        """Atomically create the object from the listed parts and release all other parts.
 
-        `seal`: the upload's, opened. Without it the parts are known by their ETags, and their checksums, which were
-        verified as they came, are combined when somebody reads the object with its key.
-        A repetition of a completion that succeeded answers alike while its object is there. Raises `InvalidPartOrder`,
-        `InvalidPart`, `EntityTooSmall`, `ChecksumMismatch`, `InvalidArgument`, `NoSuchUpload`, `PreconditionFailed`,
+        `seal` is the upload's opened seal. Without it, encrypted parts are matched only by ETag. Their checksums, which
+        were verified on upload, are then combined when the object is read with its key.
+
+        Repeating a successful completion returns the same result while the object exists. Raises `InvalidPartOrder`,
+        `InvalidPart`, `EntityTooSmall`, `ChecksumMismatch`, `InvalidArgument`, `NoSuchUpload`, `PreconditionFailed` or
         `ChangedSince`.
         """
         if not named:
@@ -189,8 +189,10 @@ class Uploading:
         named: Sequence[CompletedPart],
         conditions: WriteConditions,
     ) -> PutResult:
-        """The upload is gone: the same answer if what it was completed into has this ETag and is still there, else
-        `NoSuchUpload`."""
+        """Return the original result for a repeated completion.
+
+        Raises `NoSuchUpload` unless the completed object still exists and has the ETag of the listed parts.
+        """
         try:
             etag = multipart_etag([part.etag for part in named])
         except ValueError:
@@ -232,7 +234,7 @@ class Uploading:
             raise InvalidArgument("partNumber", number, f"it must be between 1 and {self._settings.max_parts}.")
 
     def _check_sizes(self, parts: Sequence[PartRecord], object_size: int | None, *, is_import: bool) -> None:
-        """An import keeps its parts, however small, because the ETag depends on them."""
+        """Check the part and object sizes. Imports may have parts of any size, because the ETag depends on them."""
         for part in () if is_import else parts[:-1]:
             if part.size < self._settings.min_part_bytes:
                 raise EntityTooSmall(part.number, part.size, self._settings.min_part_bytes)
@@ -284,7 +286,7 @@ class Uploading:
 
 
 def multipart_etag(etags: Sequence[str]) -> str:
-    """MD5 of the parts' binary MD5s and their number. Raises ValueError for an ETag that is not an MD5."""
+    """Return the MD5 of the parts' binary MD5s, followed by `-N`. Raises ValueError if an ETag is not hex."""
     joined = b"".join(bytes.fromhex(etag) for etag in etags)
     return f"{hashlib.md5(joined, usedforsecurity=False).hexdigest()}-{len(etags)}"
 
@@ -306,7 +308,7 @@ def _matching(stored: dict[int, PartRecord], named: CompletedPart) -> PartRecord
 
 
 def _whole_blob(source: ObjectVersion, start: int, stop: int) -> tuple[BlobRecord, str, Checksum | None] | None:
-    """The blob that is exactly [start, stop) of the source, its MD5 and checksum; None where there is none."""
+    """Return the blob that holds exactly [start, stop) of the source, with its MD5 and checksum, or None."""
     covering = extents(source, start, stop)
     if len(covering) != 1 or (covering[0].start, covering[0].stop) != (0, covering[0].blob.size):
         return None

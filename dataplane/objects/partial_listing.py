@@ -1,7 +1,4 @@
-"""A listing for who may see some folders and objects of a bucket only: as if there were no others.
-
-Must not know: why others may not be seen.
-"""
+"""Lists a bucket for a caller who may see only certain prefixes and keys, as if no others existed."""
 
 from __future__ import annotations
 
@@ -15,10 +12,10 @@ from dataplane.ports import ObjectLister
 
 @dataclass(frozen=True, slots=True)
 class Visible:
-    """In the order of keys, none within another."""
+    """The prefixes and keys that a caller may see, in key order and without any that another one covers."""
 
     places: tuple[tuple[str, bool], ...]
-    """What keys begin with and True, or a key and False."""
+    """The entries, each either (prefix, True) or (key, False)."""
 
     @classmethod
     def of(cls, prefixes: Collection[str], keys: Collection[str]) -> Visible:
@@ -41,7 +38,7 @@ async def list_visible(
     after: str = "",
     limit: int = 1000,
 ) -> ObjectPage:
-    """As `list_objects`. `delimiter`: one character at the most."""
+    """Return a page like `list_objects`, restricted to `visible`. `delimiter` has at most one character."""
     found: list[ListedObject | str] = []
     async for entry in _entries(
         objects, bucket, visible, prefix=prefix, delimiter=delimiter, after=after, limit=limit + 1
@@ -67,7 +64,7 @@ async def _entries(
     after: str,
     limit: int,
 ) -> AsyncIterator[ListedObject | str]:
-    """Objects, and common prefixes as texts. At least `limit` of them, where there are as many."""
+    """Yield the visible objects and common prefixes in order, at least `limit` of them if that many exist."""
     rolled = ""
     for text, whole in visible.places:
         if not text.startswith(prefix) or (not whole and text <= after):
@@ -90,7 +87,7 @@ async def _entries(
 async def _page(
     objects: ObjectLister, bucket: BucketRecord, text: str, *, whole: bool, delimiter: str, after: str, limit: int
 ) -> ObjectPage:
-    """Of what begins with `text`, or of this very key."""
+    """List the objects with the prefix `text` if `whole` is set, and otherwise only the object with that key."""
     if whole:
         return await objects.list_objects(bucket, prefix=text, delimiter=delimiter, after=after, limit=limit)
     page = await objects.list_objects(bucket, prefix=text, limit=1)
@@ -102,5 +99,5 @@ def _name(entry: ListedObject | str) -> str:
 
 
 def _order(place: tuple[str, bool]) -> tuple[str, bool]:
-    """Of a folder and an object of the same name the folder comes first."""
+    """Return a sort key that places a prefix before an object with the same name."""
     return place[0], not place[1]

@@ -1,7 +1,4 @@
-"""Objects put and copied. A copy shares the bytes of its source: nothing moves.
-
-Must not know: uploads in parts, HTTP.
-"""
+"""Puts and copies objects. A copy normally shares the stored data of its source."""
 
 from __future__ import annotations
 
@@ -29,7 +26,7 @@ from dataplane.ports import Body
 
 
 class Putting:
-    """Puts and copies; one per process."""
+    """Performs puts and copies. Each process has one instance."""
 
     def __init__(
         self, metadata: Metadata, ingest: Ingest, committer: Committer, reread: Reread, settings: ObjectSettings
@@ -50,7 +47,10 @@ class Putting:
         conditions: WriteConditions,
         kind: WriteKind,
     ) -> PutResult:
-        """Raises what the body raises, `PreconditionFailed`, `NoSuchBucket`, `Unavailable`."""
+        """Store a body and commit it as a new version.
+
+        Raises the body's errors, `PreconditionFailed`, `NoSuchBucket` or `Unavailable`.
+        """
         seal = attributes.seal
         object_key = None if seal is None else key_of(seal, key)
         profile = self._settings.profile_for(bucket, attributes.storage_class)
@@ -81,11 +81,13 @@ class Putting:
         conditions: WriteConditions,
         checksum_algorithm: ChecksumAlgorithm | None,
     ) -> PutResult:
-        """Shares the bytes of `source` (looked up with its content). They are read only for a new checksum.
+        """Create a copy that shares the data of `source`, which must have been looked up with its content.
 
-        The ETag stays that of the parts where there are several: the MD5 of all bytes would take reading them. Only
-        between sealed and other objects, or other object keys, or where the source was stored before the node encrypted
-        what it stores, are the bytes read and stored anew. Raises `OperationAborted` where the source went away.
+        Shared data is read only if a new checksum is needed. A multipart source's ETag is retained, because an MD5 of
+        the whole object would require reading it. The data is rewritten only if the SSE-C or SSE-KMS object key differs
+        between source and copy, or if the source is unencrypted and the node now encrypts at rest.
+
+        Raises `OperationAborted` if the source was deleted concurrently.
         """
         source = _in_one_piece(source)
         checksum = source.checksum
@@ -114,7 +116,7 @@ class Putting:
 
 
 def _in_one_piece(source: ObjectVersion) -> ObjectVersion:
-    """An object of one part is what a put would have made: ETag and checksum of the part are those of all bytes."""
+    """Convert a single-part object to an ordinary one, since the part's ETag and checksum cover all its data."""
     if len(source.parts) != 1:
         return source
     (part,) = source.parts

@@ -1,4 +1,4 @@
-"""`ObjectReader` is the half of the engine that changes nothing. Background work gets no more than this."""
+"""The read-only part of the storage engine, which is all that background jobs can access directly."""
 
 from __future__ import annotations
 
@@ -18,36 +18,36 @@ class ObjectReader:
         self._reading = reading
 
     async def head(self, bucket: BucketRecord, key: str, version_id: str | None = None) -> ObjectVersion:
-        """The version without its content: neither inline body nor parts.
+        """Return a version's metadata, without its inline body or parts.
 
-        `version_id` None is the current one, "" the null version. Raises `NoSuchKey`, `NoSuchVersion`,
-        `MarkerNotAllowed`, `NoSuchBucket`.
+        A `version_id` of None means the current version, and "" the null version. Raises `NoSuchKey`, `NoSuchVersion`,
+        `MarkerNotAllowed` or `NoSuchBucket`.
         """
         return await self._reading.find(bucket, key, version_id, content=False)
 
     async def open(
         self, bucket: BucketRecord, key: str, version_id: str | None = None, *, wanted: Portion | None = None
     ) -> ObjectVersion:
-        """As `head`, with what `read`, `inline_bytes` and `copy` need.
+        """Return a version like `head`, including the content that `read`, `inline_bytes` and `copy` need.
 
-        `wanted`: only these bytes will be read. It saves looking up the other parts of a multipart object.
+        `wanted` is the only range that will be read. It avoids loading the other parts of a multipart object.
         """
         return await self._reading.find(bucket, key, version_id, content=True, wanted=wanted)
 
     def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
-        """The plain bytes [start, stop) of an opened version, verified, in pieces of at most one segment.
+        """Yield the verified plaintext bytes [start, stop) of an opened version, in pieces of at most one segment.
 
-        Close the iterator (`aclose`) where it is not read to its end. Let go of a piece before asking for the next,
-        which is then decrypted into warm memory. Raises `ObjectDamaged`, `EncryptionKeyMissing`.
+        Close the iterator with `aclose` if it is not read to the end. Release each piece before requesting the next, so
+        that the next is decrypted into warm memory. Raises `ObjectDamaged` or `EncryptionKeyMissing`.
         """
         return self._reading.read(version, start, stop)
 
     async def keep_what_is_read(self) -> None:
-        """Lets shards that somebody is reading outlive their object; see `dataplane.objects.long_reads`."""
+        """Postpone the deletion of shards that are still being read. See `dataplane.objects.long_reads`."""
         await self._reading.under_way.keep()
 
     def inline_bytes(self, version: ObjectVersion) -> bytes:
-        """All plain bytes of an opened version whose `inline` is set; at once, on the loop."""
+        """Return the plaintext of an opened version that is stored inline. This runs directly on the event loop."""
         return self._reading.inline_bytes(version)
 
     async def list_objects(
@@ -75,7 +75,7 @@ class ObjectReader:
         )
 
     async def bucket_state(self, bucket: BucketRecord) -> BucketState:
-        """Raises `NoSuchBucket` where the region does not know it (any more)."""
+        """Return the bucket's regional state. Raises `NoSuchBucket` if it is unknown in this region or deleted."""
         state = await self._metadata.bucket_state(bucket.id)
         if state is None or state.deleted:
             raise NoSuchBucket(bucket.name)

@@ -1,7 +1,4 @@
-"""Stored bytes read again: for a checksum that is not known yet, or as the body of a new blob.
-
-Must not know: uploads, metadata.
-"""
+"""Reads stored data again, to compute a missing checksum or to use it as the body of a new blob."""
 
 from __future__ import annotations
 
@@ -18,14 +15,14 @@ from dataplane.ports import Digest
 
 
 class Reread:
-    """Reads versions for the engine itself; one per process."""
+    """Reads versions for the engine's internal use. Each process has one instance."""
 
     def __init__(self, reading: Reading, digest_pool: Executor) -> None:
         self._reading = reading
         self._digest_pool = digest_pool
 
     async def checksum(self, version: ObjectVersion, start: int, stop: int, algorithm: ChecksumAlgorithm) -> Checksum:
-        """Reads [start, stop) of a version for its checksum."""
+        """Read the bytes [start, stop) of a version and return their checksum."""
         running = new_digest(algorithm)
         feed = DigestFeed([running], self._digest_pool)
         async with aclosing(self._reading.read(version, start, stop)) as pieces:
@@ -35,12 +32,12 @@ class Reread:
         return result_of(algorithm, running)
 
     def body(self, version: ObjectVersion, start: int, stop: int, algorithm: ChecksumAlgorithm | None) -> RereadBody:
-        """[start, stop) of a version as a body to store; `algorithm` names the checksum to make beside MD5."""
+        """Return the bytes [start, stop) of a version as a body. `algorithm` selects a checksum in addition to MD5."""
         return RereadBody(self._reading, version, start, stop, algorithm=algorithm)
 
 
 class RereadBody:
-    """A `dataplane.ports.Body` of bytes that are stored already: verified as they are read."""
+    """A `dataplane.ports.Body` over data that is already stored. The data is verified as it is read."""
 
     def __init__(
         self, reading: Reading, version: ObjectVersion, start: int, stop: int, *, algorithm: ChecksumAlgorithm | None

@@ -1,4 +1,4 @@
-"""What the engine answers to a write. Pure."""
+"""The result that the engine returns for a write."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from dataplane.contracts import Checksum
 @dataclass(frozen=True, slots=True)
 class PutResult:
     etag: str
-    """Without quotes."""
+    """The ETag, without quotes."""
     version_id: str | None
-    """None in a bucket that never had versioning; "" is the null version."""
+    """The version id, which is "" for the null version and None in a bucket that never had versioning."""
     checksum: Checksum | None
     size: int
     last_modified: datetime

@@ -1,6 +1,6 @@
-"""Sealed objects: how their keys are opened and passed on, and what a row may say of them.
+"""Manages the keys and checksums of sealed objects, which are those encrypted with SSE-C or SSE-KMS.
 
-See `dataplane.crypto.object_keys` for what is encrypted, and how. Must not know: metadata's rows, who brings keys.
+See `dataplane.crypto.object_keys` for what is encrypted, and how.
 """
 
 from __future__ import annotations
@@ -16,25 +16,25 @@ from dataplane.objects.checksums import of_parts
 from dataplane.seals import CustomerKey, NamedKey, ObjectSeal, SealKind
 
 Holder = CustomerKey | NamedKey
-"""Who keeps the key of an object."""
+"""The key that wraps an object's encryption key: a customer key (SSE-C) or a named key (SSE-KMS)."""
 
 
 def key_of(seal: ObjectSeal, key: str) -> ObjectKey:
-    """The key of the object `key`. Raises `CustomerKeyNeeded` where nobody has opened its seal."""
+    """Return the encryption key of the object `key`. Raises `CustomerKeyNeeded` if its seal has not been opened."""
     if not seal.object_key:
         raise CustomerKeyNeeded(key)
     return ObjectKey(seal.object_key)
 
 
 def shares_bytes(source: ObjectVersion, seal: ObjectSeal | None) -> bool:
-    """Whether a copy with this seal can have the stored bytes of its source: only under the same object key."""
+    """Return whether a copy with this seal can share its source's data, which requires the same object key or none."""
     if source.seal is None or seal is None:
         return source.seal is seal
     return source.seal.object_key == seal.object_key
 
 
 def is_stored_plainly(source: ObjectVersion) -> bool:
-    """Whether any of its bytes lie there as they are: they were written while the node did not encrypt."""
+    """Return whether any of the version's data was written without encryption at rest."""
     if source.inline is not None:
         return source.inline.encryption is None
     blobs = [source.blob] if source.blob is not None else [part.blob for part in source.parts]
@@ -42,7 +42,7 @@ def is_stored_plainly(source: ObjectVersion) -> bool:
 
 
 def hidden(new: NewVersion) -> NewVersion:
-    """As it may be stored: without what its checksums would tell of its bytes."""
+    """Return a sealed version with its checksums encrypted for storage, so that they reveal nothing of its data."""
     if new.attributes.seal is None:
         return new
     key = key_of(new.attributes.seal, new.key)
@@ -51,7 +51,7 @@ def hidden(new: NewVersion) -> NewVersion:
 
 
 def shown(parts: Iterable[PartRecord], seal: ObjectSeal | None) -> tuple[PartRecord, ...]:
-    """Parts with what their checksums say; `seal` is opened. Without one they are as they are."""
+    """Return the parts with their checksums decrypted by the opened `seal`, or unchanged if it is None."""
     if seal is None:
         return tuple(parts)
     key = ObjectKey(seal.object_key)
@@ -59,7 +59,7 @@ def shown(parts: Iterable[PartRecord], seal: ObjectSeal | None) -> tuple[PartRec
 
 
 class Seals:
-    """Makes and opens seals; one per process."""
+    """Creates and opens the seals that hold wrapped object keys. Each process has one instance."""
 
     def __init__(self, keys: ObjectKeyRing) -> None:
         self._keys = keys
@@ -67,9 +67,9 @@ class Seals:
     def make(
         self, holder: Holder, bucket: BucketRecord, key: str, *, context: str = "", like: ObjectSeal | None = None
     ) -> ObjectSeal:
-        """For a new object. `like`: the opened seal of one whose bytes it is to share.
+        """Create the seal of a new object. `like` is the opened seal of an object whose data it will share.
 
-        What else is to be said of a named key (`kind`, `holder_key`, `bucket_key`) is the caller's to add.
+        For a named key, the caller must set the remaining fields: `kind`, `holder_key` and `bucket_key`.
         """
         object_key = b"" if like is None else like.object_key
         kind = SealKind.CUSTOMER if isinstance(holder, CustomerKey) else SealKind.KMS
@@ -77,7 +77,10 @@ class Seals:
         return replace(seal, customer_key_md5=_md5(holder))
 
     def open(self, seal: ObjectSeal, holder: Holder, bucket_id: int, key: str) -> ObjectSeal:
-        """Raises `WrongCustomerKey`, `ObjectDamaged`, `EncryptionKeyMissing`."""
+        """Return the seal with its object key unwrapped.
+
+        Raises `WrongCustomerKey`, `ObjectDamaged` or `EncryptionKeyMissing`.
+        """
         try:
             opened = self._keys.open(seal, _ring(holder, seal.holder_key_version), _place(bucket_id, key))
         except (WrongHolderKey, BrokenSeal) as error:
@@ -87,7 +90,7 @@ class Seals:
         return replace(opened, customer_key_md5=_md5(holder))
 
     def unlock(self, version: ObjectVersion, holder: Holder) -> ObjectVersion:
-        """The version, ready to be read. Raises as `open`."""
+        """Return the version with its seal opened and its checksums decrypted. Raises the same errors as `open`."""
         if version.seal is None:
             raise ValueError(f"the version of {version.key!r} is not sealed")
         seal = self.open(version.seal, holder, version.bucket_id, version.key)
@@ -100,7 +103,7 @@ class Seals:
 
 
 def _ring(holder: Holder, version: str = "") -> KeyRing:
-    """Of the one version that is needed: a key that was rotated for years has many."""
+    """Return a key ring with only the required key version, since years of rotation can produce many."""
     if isinstance(holder, CustomerKey):
         return customer_ring(holder.key)
     version = version or holder.current

@@ -1,4 +1,4 @@
-"""Bounds of the engine's facade, as the options give them. Pure."""
+"""The limits and configurable settings of the storage engine."""
 
 from __future__ import annotations
 
@@ -11,25 +11,25 @@ from dataplane.contracts import BucketRecord, Profile
 MAX_PARTS: Final = 10_000
 MAX_PART_BYTES: Final = 5 << 30
 MAX_OBJECT_BYTES: Final = MAX_PARTS * MAX_PART_BYTES
-"""48.8 TiB. All three are S3's."""
+"""The maximum object size, 48.8 TiB. Like the two part limits, it is the same as in S3."""
 
 
 @dataclass(frozen=True, slots=True)
 class ObjectSettings:
     inline_bytes: int = 64 << 10
-    """Up to this size a body lives in its version row (INLINE_OBJECT_BYTES); 0 keeps empty ones only."""
+    """The maximum size of a body stored in its version row (INLINE_OBJECT_BYTES). With 0, only empty ones are."""
     encrypt_at_rest: bool = True
     digest_threads: int = 4
-    """For MD5 and SHA of all writers of the process together."""
+    """The number of threads that compute MD5 and SHA digests, shared by all writes in the process."""
     content_hash: bool = True
-    """Whether a blob's row keeps the BLAKE3 of its bytes."""
+    """Whether to store the BLAKE3 hash of a blob's data in its row."""
     min_part_bytes: int = 5 << 20
-    """S3's: every part of an upload but the last."""
+    """The minimum size of each part of an upload except the last, as in S3."""
     max_parts: int = MAX_PARTS
     max_object_bytes: int = MAX_OBJECT_BYTES
     class_profiles: Mapping[str, Profile] = field(default_factory=dict)
-    """Of storage classes that have an erasure profile of their own (STORAGE_CLASS_PROFILES)."""
+    """The erasure coding profiles of the storage classes that have their own (STORAGE_CLASS_PROFILES)."""
 
     def profile_for(self, bucket: BucketRecord, storage_class: str) -> Profile | None:
-        """What a new object asks for; None: what the ladder says."""
+        """Return the erasure coding profile for a new object, or None to use the default from the profile ladder."""
         return self.class_profiles.get(storage_class, bucket.profile)

@@ -1,6 +1,6 @@
-"""`ObjectStore`, the engine as its callers see it: one method per thing that can be done with objects.
+"""The public interface of the storage engine, with one method per object operation.
 
-It does not check who asks. An import contract therefore lets only the S3 gateway and the native API use its writes.
+It performs no authorization. An import contract therefore lets only the S3 gateway and the native API use its writes.
 Background work reads through `ObjectReader` and writes through `dataplane.objects.delegation`.
 """
 
@@ -53,7 +53,7 @@ from dataplane.usage.quotas import FREE, QuotaKeeper, Room
 
 
 class ObjectStore(ObjectReader):
-    """One per process. Close it before the transport and the metadata that it was given."""
+    """The storage engine, one per process. Close it before the transport and the metadata store that it uses."""
 
     def __init__(
         self,
@@ -66,7 +66,7 @@ class ObjectStore(ObjectReader):
         require_room: Callable[[], Awaitable[None]] | None = None,
         quotas: QuotaKeeper | None = None,
     ) -> None:
-        """`require_room` raises `StorageFull` where the metadata has no room for more; deletes are not asked."""
+        """Create the engine. `require_room` raises `StorageFull` if the database is full. Deletes do not call it."""
         settings = settings or ObjectSettings()
         super().__init__(metadata, Reading(metadata, reader, envelope))
         self._require_room = require_room or _always_room
@@ -81,7 +81,7 @@ class ObjectStore(ObjectReader):
         self._uploading = Uploading(metadata, ingest, self._committer, reread, settings)
 
     async def close(self) -> None:
-        """Waits for commits and shards under way. Callers have stopped calling."""
+        """Wait for commits and shard writes in progress. No new calls may be made from now on."""
         await self._committer.close()
         await self._writer.close()
         self._digest_pool.shutdown(wait=True)
@@ -98,10 +98,11 @@ class ObjectStore(ObjectReader):
         *,
         kind: WriteKind = WriteKind.PUT,
     ) -> PutResult:
-        """Stores a body under a key. Whatever fails, nothing is committed and nothing left behind.
+        """Store a body under a key.
 
-        Raises what the body raises, `PreconditionFailed`, `NoSuchBucket`, `StorageFull`, `QuorumNotReached`,
-        `StorageQuotaExceeded`.
+        A failure commits nothing and leaves no shards, except that the outcome is unknown after `MetadataUnavailable`
+        or a cancellation. Raises the body's errors, `PreconditionFailed`, `NoSuchBucket`, `StorageFull`,
+        `QuorumNotReached` or `StorageQuotaExceeded`.
         """
         await self._require_room()
         async with self.room(bucket, objects=1, size=body.length or 0) as room:
@@ -109,7 +110,10 @@ class ObjectStore(ObjectReader):
             return await self._putting.put(bucket, key, body, attributes, conditions=conditions, kind=kind)
 
     async def former_put(self, bucket: BucketRecord, token: PutToken) -> FormerPut | None:
-        """What the put with this token came to, for a day at the least. Raises `TokenReused`."""
+        """Return the result of an earlier put with this token, or None.
+
+        Tokens are stored for at least a day. Raises `TokenReused` if the request differed.
+        """
         return await self._metadata.former_put(bucket, token)
 
     async def copy(  # noqa: PLR0917
@@ -123,9 +127,10 @@ class ObjectStore(ObjectReader):
         *,
         checksum_algorithm: ChecksumAlgorithm | None = None,
     ) -> PutResult:
-        """The opened version `source` under another (or the same) key; its bytes are shared, not moved.
+        """Copy the opened version `source` to another key or the same one, sharing its data if possible.
 
-        Sealed objects have to be unlocked (`seals`). Their bytes are shared where the copy's seal is `like` theirs.
+        A sealed source must be unlocked with `seals`. Its data is shared if the copy's seal was created `like` the
+        source's.
         """
         if source.bucket_id != source_bucket.id:
             raise ValueError(f"the version of {source.key!r} is not of the bucket {source_bucket.name!r}")
@@ -136,38 +141,38 @@ class ObjectStore(ObjectReader):
             )
 
     async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[Deleted | DomainError]:
-        """One outcome per item, in order. Shards are removed later, by a task."""
+        """Delete the items and return one outcome for each, in order. A task removes the shards later."""
         return await self._metadata.delete(bucket, items)
 
     async def rename(self, bucket: BucketRecord, wanted: Rename) -> None:
-        """Gives an object another key, at once or not at all; no byte is copied. Only in buckets without versioning.
+        """Atomically change an object's key without copying its data. The bucket must be unversioned.
 
-        Raises `VersioningUnwanted`, `PreconditionFailed`, `NoSuchKey`, `OperationAborted` (the source was overwritten
-        since it was looked up), `TokenReused`.
+        Raises `VersioningUnwanted`, `PreconditionFailed`, `NoSuchKey`, `TokenReused`, or `OperationAborted` if the
+        source was overwritten after it was looked up.
         """
         if (wanted.source.seal is None) != (wanted.seal is None):
             raise ValueError(f"the seal of {wanted.source.key!r} has to be made for the new key")
         await self._metadata.rename(bucket, wanted)
 
     async def was_renamed(self, bucket: BucketRecord, token: str, request: bytes) -> bool:
-        """Whether a rename with this client token is done already: the source is gone then, and all is well."""
+        """Return whether a rename with this client token has completed, in which case a missing source is no error."""
         return await self._metadata.was_renamed(bucket, token, request)
 
     async def put_tags(
         self, bucket: BucketRecord, key: str, version_id: str | None, tags: Mapping[str, str]
     ) -> str | None:
-        """Replaces all tags of a version; answers its id."""
+        """Replace all tags of a version and return its id."""
         return await self._metadata.put_tags(bucket, key, version_id, tags)
 
     async def delete_tags(self, bucket: BucketRecord, key: str, version_id: str | None) -> str | None:
         return await self._metadata.put_tags(bucket, key, version_id, {})
 
     async def put_acl(self, bucket: BucketRecord, version: ObjectVersion, acl: str) -> None:
-        """Of the version as it was looked up: `OperationAborted` where it was overwritten or deleted since."""
+        """Replace a version's ACL. Raises `OperationAborted` if it was overwritten or deleted after the lookup."""
         await self._metadata.put_acl(bucket, version, acl)
 
     async def restore(self, bucket: BucketRecord, version: ObjectVersion, until: datetime) -> None:
-        """Says of an archived version that it is restored until then. Raises as `put_acl`."""
+        """Mark an archived version as restored until `until`. Raises the same errors as `put_acl`."""
         await self._metadata.restore(bucket, version, until)
 
     async def put_retention(
@@ -179,9 +184,10 @@ class ObjectStore(ObjectReader):
         *,
         bypass_governance: bool = False,
     ) -> None:
-        """Sets how long a version is kept; None takes the retention off.
+        """Set a version's retention, or remove it if `retention` is None.
 
-        One that still binds can only be prolonged (`ObjectLocked`), except that the bypass lifts GOVERNANCE.
+        An active retention can only be extended, unless it is in GOVERNANCE mode and `bypass_governance` is set. Other
+        changes raise `ObjectLocked`.
         """
         await self._metadata.put_retention(bucket, key, version_id, retention, bypass_governance=bypass_governance)
 
@@ -198,7 +204,11 @@ class ObjectStore(ObjectReader):
         checksum_algorithm: ChecksumAlgorithm | None = None,
         checksum_type: ChecksumType | None = None,
     ) -> UploadRecord:
-        """`StorageQuotaExceeded` where not a byte more would fit: nobody is to find out by the first part."""
+        """Start a multipart upload.
+
+        Raises `StorageQuotaExceeded` if the quota is already used up, so that the client does not have to send a part
+        to find out.
+        """
         await self._require_room()
         async with self.room(bucket, objects=1, size=1) as room:
             upload = await self._uploading.create(bucket, key, attributes, checksum_algorithm, checksum_type)
@@ -206,7 +216,7 @@ class ObjectStore(ObjectReader):
             return upload
 
     async def upload(self, bucket: BucketRecord, key: str, upload_id: str) -> UploadRecord:
-        """Raises `NoSuchUpload`, also for one that was completed or aborted."""
+        """Return an upload in progress. Raises `NoSuchUpload` if it is unknown, completed or aborted."""
         return await self._metadata.upload(bucket, key, upload_id)
 
     async def upload_part(  # noqa: PLR0917
@@ -218,7 +228,7 @@ class ObjectStore(ObjectReader):
         body: Body,
         seal: ObjectSeal | None = None,
     ) -> PartRecord:
-        """`seal`, here and below: the upload's, opened by `seals`, where it has one."""
+        """Store a part of an upload. In all upload methods, `seal` is the upload's seal, if any, opened by `seals`."""
         await self._require_room()
         async with self.room(bucket, size=body.length or 0) as room:
             return await self._uploading.put_part(bucket, key, upload_id, number, room.bounded(body), seal=seal)
@@ -234,7 +244,7 @@ class ObjectStore(ObjectReader):
         stop: int,
         seal: ObjectSeal | None = None,
     ) -> PartRecord:
-        """[start, stop) of the opened version `source` as a part; shared where it is exactly one blob."""
+        """Store the bytes [start, stop) of the opened version `source` as a part, sharing a whole blob if possible."""
         await self._require_room()
         async with self.room(bucket, size=stop - start):
             return await self._uploading.copy_part(
@@ -253,9 +263,9 @@ class ObjectStore(ObjectReader):
         object_size: int | None = None,
         seal: ObjectSeal | None = None,
     ) -> PutResult:
-        """The named parts become the object, at once or not at all; a repetition answers alike.
+        """Atomically create the object from the listed parts. A repeated call returns the same result.
 
-        Their bytes were counted as they came.
+        The parts' bytes were counted against the quota when they were uploaded.
         """
         is_new = bucket.quotas is not None and await self._uploading.is_open(bucket, key, upload_id)
         async with self.room(bucket, objects=int(is_new)):
@@ -305,11 +315,11 @@ class ObjectStore(ObjectReader):
         await self._metadata.set_versioning(bucket.id, versioning)
 
     async def set_object_lock(self, bucket: BucketRecord, default: DefaultRetention | None) -> None:
-        """Switches it on, for good, and replaces the retention that new versions get. Needs versioning."""
+        """Enable Object Lock permanently and replace the default retention. Versioning must be enabled."""
         await self._metadata.set_object_lock(bucket.id, default)
 
     def room(self, bucket: BucketRecord, *, objects: int = 0, size: int = 0) -> Room:
-        """In its quotas, around a write."""
+        """Return a context manager that reserves quota in the bucket for the duration of a write."""
         if bucket.quotas is None or self._quotas is None:
             return FREE
         return self._quotas.room(bucket, objects=objects, size=size)

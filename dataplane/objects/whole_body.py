@@ -1,4 +1,4 @@
-"""`WholeBody`: bytes that the store itself writes, as a `dataplane.ports.Body`."""
+"""A `dataplane.ports.Body` over in-memory bytes, for objects that the server writes itself."""
 
 from __future__ import annotations
 
