@@ -1,1 +1,1 @@
-"""Placement: which stores take the shards of a blob. Pure: values in, values out."""
+"""Chooses the stores that hold the shards of a blob."""

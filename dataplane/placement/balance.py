@@ -1,7 +1,7 @@
-"""Where the shards of a blob would lie if it were written now, compared with where they are. Pure.
+"""Compares the current placement of a blob's shards with the one it would get if it were written now.
 
-With rendezvous hashing a store that is added wins its part of all shards and no others move; one that is taken away
-leaves the others where they are.
+With rendezvous hashing, a new store takes over its share of the shards and no others move. Removing a store does not
+move the shards of other stores.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from dataplane.placement.rendezvous import ranked
 
 
 def better_places(blob: BlobRecord, stores: Sequence[StoreRecord]) -> dict[int, int]:
-    """Shard index -> store number, for shards that would not lie where they are.
+    """Return the target store number for each misplaced shard, by shard index.
 
-    `stores` are all that take shards. Nothing is better where one of the blob's own is not among them: that is a case
-    for repair, not for order.
+    `stores` are all stores that accept shards. The result is empty if one of the blob's stores is not among them,
+    because that calls for repair instead of rebalancing.
     """
     numbers = {store.number for store in stores}
     if not numbers.issuperset(blob.stores):

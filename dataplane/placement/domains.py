@@ -1,8 +1,8 @@
-"""Failure domains: how many independent places there are, and shards spread over them. Pure.
+"""Counts failure domains and spreads shards across them.
 
-Drives fail alone, nodes with all their drives, cells (a rack, a zone) with all their nodes. No two shards of a blob
-share a node while there are enough nodes, nor a cell while there are enough cells; then the surplus is spread as evenly
-as it can be. On a single node each store is a domain of its own.
+The domains are drives, nodes and cells (racks or zones). No two shards of a blob share a node if there are enough
+nodes, or a cell if there are enough cells. Any surplus is spread as evenly as possible. On a single node, each store is
+its own domain.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from dataplane.contracts import StoreRecord
 
 
 def domain_count(stores: Iterable[StoreRecord]) -> int:
-    """The number the profile ladder asks for: nodes where there are several, else stores.
+    """Return the number of failure domains for the profile ladder: nodes if there are several, and otherwise stores.
 
-    Cells do not count, for there are mostly fewer of them than a good profile has shards: `fullest_cell` says what the
-    loss of one would cost.
+    Cells are not counted, because there are usually fewer of them than a good profile has shards. `fullest_cell` gives
+    the cost of losing one.
     """
     listed = list(stores)
     nodes = {store.node_id for store in listed}
@@ -25,7 +25,7 @@ def domain_count(stores: Iterable[StoreRecord]) -> int:
 
 
 def fullest_cell(stores: Iterable[StoreRecord], shards: int) -> int:
-    """How many of so many shards, on a node each, one cell has at least; 0 where all nodes are of one cell."""
+    """Return the shard count of the fullest cell in the best spread with one per node, or 0 with a single cell."""
     nodes = Counter(cell for cell, _ in {(store.cell, store.node_id) for store in stores})
     if len(nodes) < 2:
         return 0
@@ -36,10 +36,10 @@ def fullest_cell(stores: Iterable[StoreRecord], shards: int) -> int:
 
 
 def spread(ranking: Sequence[StoreRecord], count: int, taken: Sequence[StoreRecord] = ()) -> list[StoreRecord]:
-    """The first `count` stores of `ranking` that keep the shards of each node, then of each cell, as few as possible.
+    """Choose `count` stores from `ranking`, minimizing the shards per node and then per cell.
 
-    `taken` are stores that hold shards of the blob already: they are not chosen again, and their nodes count.
-    Fewer than `count` come back where there are not enough stores.
+    `taken` are stores that already hold shards of the blob. They are not chosen again, but count toward their nodes and
+    cells. Fewer than `count` are returned if there are not enough stores.
     """
     used = {store.id for store in taken}
     on_node = Counter(store.node_id for store in taken)

@@ -1,8 +1,8 @@
-"""Weighted rendezvous hashing (highest random weight) of blobs over stores. Pure.
+"""Ranks stores for a blob by weighted rendezvous (highest random weight) hashing.
 
-Each store draws a score from the blob id and its own id; the highest scores take the shards. A store that
-comes or goes moves only the shards that it wins or held, and a store of twice the weight gets twice the
-blobs (score = -weight / ln(u), u uniform in (0, 1)).
+Each store gets a score from the blob id and its own id, and the highest scores receive the shards. Adding or removing a
+store moves only the shards that it gains or held. A store with twice the weight gets twice the blobs (score = -weight /
+ln(u), with u uniform in (0, 1)).
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from collections.abc import Iterable
 from dataplane.contracts import StoreRecord
 
 _DRAW_BITS = 53
-"""As many as a float holds exactly."""
+"""The number of hash bits used for a score, which is as many as a float represents exactly."""
 
 
 def score(blob_id: bytes, store: StoreRecord) -> float:
-    """The store's score for a blob; higher is better. A store of weight 0 takes nothing (-inf)."""
+    """Return the store's score for a blob. Higher is better, and a store of weight 0 scores -inf."""
     if store.weight <= 0:
         return -math.inf
     digest = hashlib.blake2b(blob_id + store.id.encode(), digest_size=8).digest()
@@ -27,6 +27,6 @@ def score(blob_id: bytes, store: StoreRecord) -> float:
 
 
 def ranked(blob_id: bytes, stores: Iterable[StoreRecord]) -> list[StoreRecord]:
-    """Stores that may take a shard of the blob, best first; equal scores in order of their ids."""
+    """Return the stores that can accept a shard of the blob, best first. Ties are broken by store id."""
     scored = [(score(blob_id, store), store.id, store) for store in stores if not store.read_only]
     return [store for value, _, store in sorted(scored, key=lambda item: (-item[0], item[1])) if value > -math.inf]
