@@ -1,1 +1,1 @@
-"""Shards: the file format, the files of a store, and blobs written and read at quorum. Knows no objects."""
+"""The shard file format, the files of a store, and quorum writes and reads of blobs."""

@@ -1,7 +1,4 @@
-"""Blob ids: UUIDs of version 7 (RFC 9562), ordered by time, so that what is written together lies together.
-
-Must not know: what a blob is.
-"""
+"""Generates blob ids as time-ordered version 7 UUIDs (RFC 9562), so that data written together stays together."""
 
 from __future__ import annotations
 
@@ -17,7 +14,7 @@ _recodings = itertools.count(int.from_bytes(os.urandom(2)))
 
 
 def new_blob_id() -> UUID:
-    """48 bits of Unix milliseconds, then 74 random bits: unique without asking anyone."""
+    """Return a new id of 48 bits of Unix milliseconds and 74 random bits, which is unique without coordination."""
     milliseconds = time.time_ns() // 1_000_000
     value = (milliseconds << 80) | int.from_bytes(os.urandom(_RANDOM_BYTES), "big")
     value = (value & ~(0xF << 76)) | (0x7 << 76)

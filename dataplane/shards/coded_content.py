@@ -1,7 +1,6 @@
-"""The content of a blob as it is handed to the codec: sealed segments in their order, whatever the profile.
+"""Reads and writes a blob's content at the input of the erasure codec, as its sequence of encrypted segments.
 
-It is the same for as long as the blob lives, on any stores. No key is needed to read or to write it.
-Must not know: rows, where the content goes to or comes from.
+This content is independent of the profile and the stores, and never changes. No key is needed to read or write it.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ def content_bytes(blob: BlobRecord) -> int:
 
 
 async def read_content(transport: ShardTransport, blob: BlobRecord) -> AsyncGenerator[bytes, None]:
-    """Segment by segment, each from verified fragments. Close it. Raises `TooFewFragmentsError`."""
+    """Yield each segment, decoded from verified fragments. Close the iterator. Raises `TooFewFragmentsError`."""
     stripes, codec = Stripes.of(blob), codec_for(blob.profile)
     fragments = FragmentReader(transport, blob, patience=PATIENCE)
     try:
@@ -39,8 +38,11 @@ async def read_content(transport: ShardTransport, blob: BlobRecord) -> AsyncGene
 async def write_content(
     transport: ShardTransport, blob: BlobRecord, segments: AsyncIterable[bytes], settings: WriteSettings
 ) -> BlobRecord:
-    """The blob as it is stored now: with a profile that fits the stores that there are. All of its shards are durable,
-    or none is left. Raises `ShardFailure`, `StorageFull`, `QuorumNotReached`, and what `segments` raises."""
+    """Write the segments with a profile that suits the available stores, and return the updated blob record.
+
+    Either all shards become durable, or none remain. Raises `ShardFailure`, `StorageFull`, `QuorumNotReached` or any
+    error from `segments`.
+    """
     stores, profile = await choose_stores(transport, blob.size, settings, blob.wanted_profile)
     chosen = spread(ranked(blob.id.bytes, stores), profile.shards)
     new = replace(blob, profile=profile, stores=tuple(store.number for store in chosen))

@@ -1,6 +1,6 @@
-"""A shard copied from one store to another as it is, in pieces of 1 MiB.
+"""Copies a shard unchanged from one store to another, in pieces of 1 MiB.
 
-What was written is not believed: who asked looks at it before it counts. Must not know: why, or any row.
+The caller must verify the copy before relying on it.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from dataplane.transport.base import ShardFailure, ShardTransport, StoreFailed
 
 
 async def copy_shard(transport: ShardTransport, blob: BlobRecord, index: int, target: int, *, pace: Pace) -> int:
-    """Writes shard `index` of `blob` to the store `target` too; its length in bytes. Raises `ShardFailure`."""
+    """Copy shard `index` of `blob` to the store `target` and return its length in bytes. Raises `ShardFailure`."""
     length = Stripes.of(blob).shard_bytes
     readers = transport.read_groups(blob.shards_id, {index: blob.stores[index]})
     writers = transport.write_groups(blob.shards_id, {index: target}, length, replacing=True)

@@ -1,12 +1,11 @@
-"""Directory syncs shared by the threads that change the same directory.
+"""Shares directory fsyncs between threads that change the same directory.
 
-A rename is durable when its directory was synced after it. Writers that come while a sync is under way wait
-for the next one and share it: one sync serves all that changed something before it began.
+A rename is durable once its directory has been synced. Writers that arrive during a sync wait for the next one and
+share it, since a sync covers all changes made before it began.
 
-A failed sync is never made good by a later one: the kernel tells of a lost write once, to those that had the
-directory open when it happened, and takes it for clean then. So the directory is open before it is changed, and
-a failure is everybody's whose change may have been in what was lost.
-Must not know: what the directories hold.
+A later sync never makes up for a failed one. The kernel reports a lost write only once, on descriptors that were open
+at the time, and then treats the data as clean. The directory is therefore opened before it is changed, and a failure is
+reported to every writer whose change may have been lost.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from contextlib import contextmanager
 
 
 class _Turn:
-    """Syncs of one directory: how many were started and finished, and by which the last failed."""
+    """The sync state of one directory: the numbers of started and finished syncs, and of the last that failed."""
 
     __slots__ = ("descriptor", "failed", "failure", "finished", "running", "started", "users")
 
@@ -33,7 +32,7 @@ class _Turn:
 
 
 class Change:
-    """One change of a directory that is under way."""
+    """A handle for a directory change in progress."""
 
     __slots__ = ("_entered", "_owner", "_turn")
 
@@ -44,16 +43,16 @@ class Change:
 
     @property
     def descriptor(self) -> int:
-        """The open directory: what is changed through it is in what `sync` makes durable, whatever its name means."""
+        """The directory's file descriptor. `sync` covers changes made through it, even if its path has been reused."""
         return self._turn.descriptor
 
     def sync(self) -> None:
-        """Returns when a sync that began after this call has ended. Raises the OSError of any since the change."""
+        """Wait for a sync that starts after this call. Raises OSError if any sync has failed since the change began."""
         self._owner._wait_or_run(self._turn, self._entered)
 
 
 class DirectorySync:
-    """Safe to use from any thread. Holds an open directory per path that is being changed, no longer."""
+    """Coordinates directory syncs. It is thread-safe, and holds a directory open only while it is being changed."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
@@ -61,10 +60,10 @@ class DirectorySync:
 
     @contextmanager
     def changing(self, path: str) -> Iterator[Change]:
-        """Change the directory inside, by its descriptor, then call `sync` on what this yields.
+        """Open a directory and yield a `Change`. Modify the directory through its descriptor, then call its `sync`.
 
-        Raises OSError where it is not there. Where it turns out to be gone (a name in it cannot be made), call
-        `forget` before the next try.
+        Raises OSError if the directory does not exist. If it turns out to have been removed, call `forget` before
+        retrying.
         """
         with self._changed:
             turn = self._turns.get(path)
@@ -84,12 +83,12 @@ class DirectorySync:
                 os.close(turn.descriptor)
 
     def forget(self, path: str) -> None:
-        """The directory was removed: who comes next opens what has its name by then."""
+        """Invalidate the descriptor of a removed directory, so that the next caller opens the path again."""
         with self._changed:
             self._turns.pop(path, None)
 
     def sync(self, path: str) -> None:
-        """Makes changes durable that were made before by whoever."""
+        """Make all earlier changes to a directory durable."""
         with self.changing(path) as change:
             change.sync()
 

@@ -1,7 +1,4 @@
-"""Directories that must still be there after a power loss: made one level at a time, each name synced into its parent.
-
-Must not know: what they are for.
-"""
+"""Creates directories that survive a power loss, one level at a time and with a sync of each parent."""
 
 from __future__ import annotations
 
@@ -12,14 +9,14 @@ import time
 from pathlib import Path
 
 LEFTOVER_SECONDS = 3600.0
-"""A temporary name this old belongs to no process that is still writing it."""
+"""The age from which a temporary file is assumed to be abandoned."""
 
 _NOT_OURS = frozenset((errno.EACCES, errno.EPERM, errno.EROFS, errno.EINVAL))
-"""What a directory answers that we only pass through, or whose file system syncs no directories."""
+"""The errors from syncing a directory that the process can only traverse, or whose file system cannot sync it."""
 
 
 def sync_directory(path: Path) -> None:
-    """Makes the names in `path` durable. Raises OSError."""
+    """Make the entries of the directory `path` durable. Raises OSError."""
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         os.fsync(descriptor)
@@ -28,10 +25,10 @@ def sync_directory(path: Path) -> None:
 
 
 def make_durable_directory(path: Path, mode: int = 0o777) -> None:
-    """Makes `path` (with `mode`) and what is missing above it; all of it is durable afterwards. Raises OSError.
+    """Durably create `path` with `mode`, and any missing parents. Raises OSError.
 
-    A level is synced before the next one is made, so a crash leaves at most the deepest one unsynced, and that one
-    is synced here whoever made it.
+    Each level is synced before the next is created, so a crash leaves at most the deepest one unsynced. The deepest
+    existing level is therefore synced first, regardless of which process created it.
     """
     missing: list[Path] = []
     existing = path
@@ -52,7 +49,7 @@ def make_durable_directory(path: Path, mode: int = 0o777) -> None:
 
 
 def remove_leftovers(path: Path, pattern: str) -> None:
-    """Removes the files in `path` that match and are old: temporary names of writers that were killed."""
+    """Remove the old files in `path` that match `pattern`. They are the temporary files of killed writers."""
     oldest = time.time() - LEFTOVER_SECONDS
     for file in path.glob(pattern):
         # Another process may do the same; one that stays does no harm.

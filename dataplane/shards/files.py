@@ -1,9 +1,10 @@
-"""The files of one store directory, synchronously: shards created, published, read, deleted.
+"""Creates, publishes, reads and deletes the shard files of one store directory, with blocking I/O.
 
-A shard is written under a temporary name, synced, renamed into place, and the directory synced
-(`dataplane.shards.layout` says where); small ones of one drive by one native call (`publish.c`). Nothing here makes
-`tmp` or `shards`: where they are missing the drive is not mounted, and writing would fill the wrong one.
-Must not know: what the bytes mean, threads, quorum.
+A shard is written under a temporary name, synced and renamed into place, and then its directory is synced.
+`dataplane.shards.layout` defines the paths. Small shards on one drive are written in one native call (`publish.c`).
+
+This module never creates `tmp` or `shards`. If they are missing, the drive is not mounted, and writes would fill the
+wrong one.
 """
 
 from __future__ import annotations
@@ -41,27 +42,27 @@ from dataplane.transport.base import (
 )
 
 RESERVE_BYTES = 64 << 20
-"""Kept free on every store: a file system filled to the last byte cannot even delete."""
+"""The space reserved on every store, because a completely full file system may not even allow deletes."""
 
 UNCHECKED_BYTES = 1 << 20
-"""For a shard up to this size the look at the store a moment ago is enough; the reserve covers the difference."""
+"""The maximum shard size that is written without a new free space check. The reserve covers the difference."""
 
 WRITEBACK_BYTES = 2 << 20
-"""A growing shard is pushed towards the drive every so much, so that its final sync has little left to do."""
+"""The number of bytes after which writeback of a growing shard is started, to shorten its final sync."""
 
 MAX_KNOWN_DIRECTORIES = 4096
 
 _SYNC_FILE_RANGE_WRITE = 2
 
 _WITHIN_PUBLISH = frozenset({"shards.opened", "shards.appended", "shards.synced", "shards.renamed", "shards.published"})
-"""Failpoints that native code would pass by: while one is armed it is not used."""
+"""The failpoints that the native code would bypass. It is disabled while any of them is armed."""
 
 _UNREADABLE = frozenset({errno.EIO, errno.EUCLEAN, errno.EBADMSG, errno.EISDIR, errno.ENOTDIR, errno.ELOOP})
-"""Of a read: this one file is damaged (a bad sector, a checksum of the file system, something else in its place)."""
+"""The read errors that indicate one damaged file: a bad sector, a file system checksum or a wrong file type."""
 
 
 class StoreDirectory:
-    """One store. Safe to use from any thread; every method may block."""
+    """The directory of one store. It is thread-safe, and its methods may block."""
 
     def __init__(
         self,
@@ -73,11 +74,10 @@ class StoreDirectory:
         reserve_by_device: Mapping[int, int] | None = None,
         native: bool = True,
     ) -> None:
-        """`store_id` is what `store.json` must say; another drive mounted in its place is not written to.
+        """Create a handle for the store whose `store.json` has `store_id`. Another drive at `path` is not written to.
 
-        `native`: small shards are written by native code where it was built.
-
-        `reserve_by_device`: what is kept free instead while the store lies on a device that others need too.
+        `native` enables the native writer for small shards, if it was built. `reserve_by_device` overrides
+        `reserve_bytes` while the store is on a device that it shares with other data.
         """
         self._number = number
         self._path = path
@@ -98,7 +98,7 @@ class StoreDirectory:
         return self._path
 
     def device(self) -> int:
-        """The device number, or one of its own (negative) where the directory is not there."""
+        """Return the store's device number, or a unique negative number if the directory is unavailable."""
         try:
             return os.stat(self._path).st_dev
         except OSError:
@@ -106,13 +106,13 @@ class StoreDirectory:
 
     @property
     def _reserve_bytes(self) -> int:
-        """Asked each time: another drive may be mounted here while the node runs."""
+        """The space to leave free. It is not cached, because another drive may be mounted while the node runs."""
         if not self._reserve_by_device:
             return self._least_reserve_bytes
         return self._reserve_by_device.get(self.device(), self._least_reserve_bytes)
 
     def space(self) -> StoreSpace:
-        """Raises `StoreFailed` where the store is not there, not itself, or cannot be written."""
+        """Return the store's capacity and free space. Raises `StoreFailed` if it is missing, replaced or read-only."""
         with self._failures("look at", "the store"):
             self.require_itself()
             found = os.statvfs(self._path)
@@ -127,7 +127,7 @@ class StoreDirectory:
         return StoreSpace(total_bytes, max(0, free - reserve), min(free, reserve), device)
 
     def require_itself(self) -> None:
-        """Raises `StoreFailed` where the store is not there, or another one is in its place."""
+        """Raise `StoreFailed` if the store is missing or another store is in its place."""
         try:
             identity = read_identity(self._path)
         except NotAStore as error:
@@ -151,22 +151,25 @@ class StoreDirectory:
         return publish_together if usable else None
 
     def require_room(self, needed_bytes: int) -> None:
-        """Raises `StoreHasNoRoom` where so much more would take what is kept free, and OSError."""
+        """Raise `StoreHasNoRoom` if `needed_bytes` would use up the reserve. It can also raise OSError."""
         found = os.statvfs(self._path)
         if found.f_bavail * found.f_frsize - self._reserve_bytes < needed_bytes:
             raise StoreHasNoRoom(f"store {self._number}: no room for {needed_bytes} more bytes of a shard")
 
     def open(self, blob_id: UUID, index: int) -> ShardFile:
-        """Raises `ShardMissing` (only where the store itself is there), `ShardUnreadable`, `StoreFailed`."""
+        """Open a shard for reading.
+
+        Raises `ShardMissing` (only if the store is present), `ShardUnreadable` or `StoreFailed`.
+        """
         with self._missing_of_itself(), self._failures("open", f"{blob_id}.{index}"):
             return ShardFile(self, blob_id, index)
 
     def path_of(self, blob_id: UUID, index: int) -> str:
-        """Of a shard's file, whether it is there or not. Never blocks."""
+        """Return the path of a shard's file, whether or not it exists. This never blocks."""
         return shard_path(str(self._path), blob_id, index)
 
     def cached(self, blob_id: UUID, index: int, extents: Sequence[Extent]) -> bytes | None:
-        """What a shard's file has there, joined; None where that is not all in memory. Never blocks, never raises."""
+        """Return the joined extents of a shard if all are in the page cache, or None. This never blocks or raises."""
         read = cached_read()
         if read is None:
             return None
@@ -177,7 +180,7 @@ class StoreDirectory:
         return read(os.fsencode(self.path_of(blob_id, index)), extents)
 
     def length(self, blob_id: UUID, index: int) -> int:
-        """Raises `ShardMissing` (only where the store itself is there), `ShardUnreadable`, `StoreFailed`."""
+        """Return the size of a shard's file. Raises the same errors as `open`."""
         with self._missing_of_itself(), self._failures("open", f"{blob_id}.{index}"):
             found = os.lstat(shard_path(str(self._path), blob_id, index))
         if not stat.S_ISREG(found.st_mode):
@@ -201,7 +204,7 @@ class StoreDirectory:
             return True
 
     def publish(self, temporary: str, final: str, *, replacing: bool = False) -> None:
-        """Renames into place and makes the name durable."""
+        """Rename a temporary file to its final path and sync the directory."""
         leaf = os.path.dirname(final)
         if replacing and os.path.isdir(final) and not os.path.islink(final):
             # A file cannot take a directory's name; what is in there goes with the spool.
@@ -225,7 +228,7 @@ class StoreDirectory:
             change.sync()
 
     def ensure_directory(self, leaf: str) -> None:
-        """Makes a leaf and its parent; they are durable afterwards, whoever made them."""
+        """Create a leaf directory and its parent if needed, and ensure that both are durable."""
         with self._known_lock:
             if leaf in self._known:
                 self._known.move_to_end(leaf)
@@ -260,7 +263,7 @@ class StoreDirectory:
 
     @contextlib.contextmanager
     def _missing_of_itself(self) -> Iterator[None]:
-        """A shard is missing only where the store is there: an empty mount point has none either."""
+        """Convert `ShardMissing` to `StoreFailed` if the store itself is absent, as with an empty mount point."""
         try:
             yield
         except ShardMissing:
@@ -275,7 +278,7 @@ class StoreDirectory:
             raise self.failure(doing, what, error) from error
 
     def failure(self, doing: str, what: str, error: OSError) -> ShardFailure:
-        """An OSError as what it means for the shard."""
+        """Return the `ShardFailure` that corresponds to an OSError."""
         message = f"store {self._number}: cannot {doing} {what} in {self._path}: {error.strerror or error}"
         if error.errno in {errno.ENOSPC, errno.EDQUOT}:
             return StoreHasNoRoom(message)
@@ -287,10 +290,10 @@ class StoreDirectory:
 
 
 class PendingFile:
-    """A shard being written; one thread at a time."""
+    """A shard file that is being written. Only one thread may use it at a time."""
 
     def __init__(self, store: StoreDirectory, blob_id: UUID, index: int, *, replacing: bool) -> None:
-        """`replacing`: what has the final name now stays until the new file takes it, and if it never does."""
+        """Prepare the paths. With `replacing`, an existing shard remains unless the new file is renamed over it."""
         self._store = store
         self._replacing = replacing
         self._name = f"{blob_id}.{index}"
@@ -302,7 +305,7 @@ class PendingFile:
         self._descriptor = -1
 
     def open(self) -> None:
-        """Makes the file, unless it is there; what comes whole may do without. Raises OSError."""
+        """Create the temporary file unless it is already open. Whole-shard writes can skip this. Raises OSError."""
         if self._descriptor < 0:
             self._descriptor = os.open(self._temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
             hit("shards.opened")
@@ -337,7 +340,7 @@ class PendingFile:
         self._store.publish(self._temporary, self._final, replacing=self._replacing)
 
     def prepare(self, header: bytes, buffers: Sequence[Buffer]) -> WholeShard:
-        """All that `publish.c` needs; afterwards tell `settle` what came of it. Raises `ShardFailure`."""
+        """Return the arguments for `publish.c`, whose outcome must be passed to `settle`. Raises `ShardFailure`."""
         leaf, name = os.path.split(self._final)
         try:
             self._store.ensure_directory(leaf)
@@ -346,7 +349,10 @@ class PendingFile:
         return os.fsencode(self._temporary), os.fsencode(leaf), os.fsencode(name), (header, *buffers)
 
     def settle(self, failed: int, error_number: int) -> None:
-        """Raises `ShardFailure` where the shard is not durable now. `failed`: the `Step`."""
+        """Handle the outcome of a native write, in which `failed` is the `Step` at which it stopped.
+
+        Raises `ShardFailure` if the shard is not durable.
+        """
         self._named = failed in {Step.DONE, Step.SYNC_NAME}
         if failed == Step.DONE:
             return
@@ -384,7 +390,7 @@ class PendingFile:
 def publish_together(
     pending: Mapping[int, PendingShard], headers: Mapping[int, bytes], frames: Mapping[int, Sequence[Buffer]]
 ) -> dict[int, ShardFailure] | None:
-    """See `PublishTogether`."""
+    """Publish several small shards in one native call. See `PublishTogether` for the result."""
     native = native_publish()
     files = {index: shard for index, shard in pending.items() if isinstance(shard, PendingFile)}
     if native is None or len(files) < len(pending) or any(len(parts) >= MAX_BUFFERS for parts in frames.values()):
@@ -412,13 +418,13 @@ def publish_together(
 
 
 def _unlink_if_possible(path: str) -> None:
-    """What cannot be removed now is left to the spool's expiry and the orphan sweep."""
+    """Remove a file and ignore errors. The expiry of temporary files and the orphan sweep clean up what remains."""
     with contextlib.suppress(OSError):
         os.unlink(path)
 
 
 class ShardFile:
-    """A published shard open for reading; safe from several threads until closed."""
+    """A published shard that is open for reading. It is thread-safe until it is closed."""
 
     def __init__(self, store: StoreDirectory, blob_id: UUID, index: int) -> None:
         self._store = store
@@ -439,8 +445,10 @@ class ShardFile:
         return found
 
     def forget(self, offset: int = 0, length: int = 0) -> None:
-        """Takes the bytes (0: all from there on) out of the page cache: what is read next comes from the drive, and
-        what was read does not push out what requests want."""
+        """Evict a range from the page cache. A `length` of 0 means up to the end of the file.
+
+        The next read then comes from the drive, and data already read does not displace what requests need.
+        """
         with contextlib.suppress(OSError):
             os.posix_fadvise(self._descriptor, offset, length, os.POSIX_FADV_DONTNEED)
 
@@ -449,7 +457,7 @@ class ShardFile:
 
 
 def _write_all(descriptor: int, buffers: Sequence[Buffer], position: int) -> int:
-    """Writes everything at `position`, whatever the kernel takes at once; returns how many bytes that were."""
+    """Write all buffers at `position`, continuing after short writes, and return the number of bytes."""
     total = sum(len(buffer) for buffer in buffers)
     written = os.pwritev(descriptor, buffers, position)
     if written < total:
@@ -470,6 +478,6 @@ _sync_file_range = _find_sync_file_range()
 
 
 def _start_writeback(descriptor: int, offset: int, length: int) -> None:
-    """Tells the kernel to begin writing dirty pages; a hint, so its failure means nothing (the sync decides)."""
+    """Start the writeback of dirty pages. This is only a hint, so errors are left for the final sync to report."""
     if _sync_file_range is not None:
         _sync_file_range(descriptor, offset, length, _SYNC_FILE_RANGE_WRITE)

@@ -1,10 +1,8 @@
-"""Verified fragments of one blob, segment by segment, from whichever shards have them.
+"""Reads the verified fragments of a blob segment by segment, from whichever shards can supply them.
 
-Every frame is verified before it is used: wrong bytes are a missing fragment, and another shard takes its place. A
-shard with one bad frame still serves its other frames where nothing else is left. Stores that are slower than the
-others are asked last; one that does not answer as soon as usual is hedged: the rest is asked of other shards, and the
-first k answers count. What is found missing or wrong is told.
-Must not know: sealing, objects, what is done about damage.
+Every frame is verified before use. A corrupt one counts as missing, and another shard is read instead. A shard with a
+bad frame still serves its other frames as a last resort. Slow stores are tried last. If a store responds later than
+usual, the read is hedged with other shards and the first k responses are used. Missing and corrupt shards are reported.
 """
 
 from __future__ import annotations
@@ -24,34 +22,39 @@ from dataplane.transport.base import Found, ReadGroup, ShardFailure, ShardMissin
 logger = logging.getLogger(__name__)
 
 OnDamage = Callable[[BlobRecord, int, RepairReason], None]
-"""Told of each shard that is missing or wrong; must not raise."""
+"""A callback that is invoked for each missing or corrupt shard. It must not raise."""
 
 
 _LATE_TIMES = 4
-"""As long as usual."""
+"""The multiple of the usual latency after which a response counts as late."""
 
 
 @dataclass(frozen=True, slots=True)
 class Patience:
-    """How long a segment's fragments are waited for."""
+    """The timeouts for reading the fragments of a segment."""
 
     hedge_seconds: float = 1.0
-    """Then other shards are asked as well; and sooner, where most stores answer sooner."""
+    """The maximum delay before a read is hedged with other shards. It is shorter if most stores are fast."""
     least_hedge_seconds: float = 0.05
-    """Never before that: it takes no longer to read a fragment from a drive that has work."""
+    """The minimum delay before hedging, which is enough to read a fragment from a busy drive."""
     give_up_seconds: float = 4.0
-    """Then, with nothing else to ask, the segment is taken for unreadable. Later segments have as long as stores do."""
+    """The time after which the first segment counts as unreadable if no other shards remain.
+
+    Later segments are limited only by the stores' own timeouts.
+    """
 
     def late_after(self, usual_seconds: Iterable[float]) -> float:
-        """When an answer is late, by how long those of each store take: the middle one of them counts, for one slow
-        store among them must not make lateness usual."""
+        """Return the hedging delay, given each store's usual latency.
+
+        It uses the median, so that one slow store does not raise the threshold.
+        """
         ordered = sorted(usual_seconds)
         middle = ordered[(len(ordered) - 1) // 2] if ordered else 0.0
         return min(self.hedge_seconds, max(self.least_hedge_seconds, _LATE_TIMES * middle))
 
 
 class TooFewFragmentsError(Exception):
-    """Fewer than k shards of the blob have a good fragment of the segment and can be reached."""
+    """Fewer than k reachable shards of the blob have an intact fragment of the segment."""
 
     def __init__(self, left: int) -> None:
         super().__init__(f"{left} shards are left")
@@ -59,7 +62,7 @@ class TooFewFragmentsError(Exception):
 
 
 class FragmentReader:
-    """One read of one blob: its open shards, and what is known of them by now. Close it."""
+    """Reads the fragments of one blob and tracks the health of its open shards. It must be closed."""
 
     def __init__(
         self,
@@ -70,7 +73,7 @@ class FragmentReader:
         on_damage: OnDamage | None = None,
         doubted: Iterable[int] = (),
     ) -> None:
-        """`doubted`: shards that are known to be bad, for their good frames only."""
+        """Plan the read. `doubted` lists shards known to be damaged, whose intact frames are a last resort."""
         self._blob = blob
         self._k = blob.profile.k
         self._stripes = Stripes.of(blob)
@@ -99,7 +102,7 @@ class FragmentReader:
             group.close()
 
     async def take(self, segment: int) -> dict[int, memoryview]:
-        """k verified fragments of a segment, by shard. Raises `TooFewFragmentsError`."""
+        """Return k verified fragments of a segment, by shard index. Raises `TooFewFragmentsError`."""
         good: dict[int, memoryview] = {}
         asked: set[int] = set()
         wanted = self._plan.wanted()
@@ -116,7 +119,7 @@ class FragmentReader:
         return good
 
     async def _race(self, segment: int, good: dict[int, memoryview], asked: set[int]) -> None:
-        """Asks as many shards as are needed, and others for those that fail or are late, until k are good."""
+        """Read shards concurrently, adding others for those that fail or are late, until k fragments are verified."""
         running: dict[asyncio.Task[Mapping[int, Found]], list[int]] = {}
         late: set[int] = set()
         loop = asyncio.get_running_loop()
@@ -167,7 +170,7 @@ class FragmentReader:
             self._judge(segment, shard, each, good)
 
     def _judge(self, segment: int, shard: int, found: Found, good: dict[int, memoryview]) -> None:
-        """Verifies what came of a shard: into `good`, or the shard is doubted or has failed."""
+        """Verify a shard's response. Add its fragment to `good`, or mark the shard as suspect or failed."""
         partly = isinstance(found, ShardUnreadable)
         if not isinstance(found, ShardFailure):
             try:

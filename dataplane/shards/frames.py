@@ -1,12 +1,12 @@
-"""The shard file format, version 1 (docs/reference/formats.md). Pure: bytes in, bytes out.
+"""Encodes and decodes version 1 of the shard file format (docs/reference/formats.md).
 
-    header   64 bytes    magic, version, profile, sizes, blob id, own checksum
-    frame 0  20 bytes    length of the fragment, checksum; then the fragment
+    header   64 bytes    magic, version, profile, sizes, blob id, header checksum
+    frame 0  20 bytes    fragment length and checksum, followed by the fragment
     frame 1  ...
 
-Numbers are big endian. The checksum of a frame is XXH3-128 of the fragment, seeded by blob id, shard index
-and segment number: a good fragment in the wrong place is a bad one. Frame offsets are arithmetic
-(`dataplane.erasure.stripes`), so a range reads only what it needs.
+Numbers are big-endian. A frame's checksum is the XXH3-128 of its fragment, seeded with the blob id, shard index and
+segment number, so that a misplaced fragment fails verification. Frame offsets are computed
+(`dataplane.erasure.stripes`), so a range read fetches only the frames it needs.
 """
 
 from __future__ import annotations
@@ -39,12 +39,12 @@ HEADER_FIELDS = (
     ("16s", "blob id"),
     ("2x", "zero"),
 )
-"""Each as `struct` packs it, in order; then comes the checksum."""
+"""The `struct` format and description of each header field, in order. The header checksum follows them."""
 _HEADER = struct.Struct(">" + "".join(kind for kind, _ in HEADER_FIELDS))
 _FRAME_HEAD = struct.Struct(">I16s")
 _CHECKSUM_BYTES = 16
 SEED_STEP = 0x9E3779B97F4A7C15
-"""Odd, so that the seeds of a shard's frames repeat only after 2**64 frames."""
+"""The seed increment per frame. It is odd, so that a shard's seeds repeat only after 2**64 frames."""
 _SEED_MASK = (1 << 64) - 1
 
 assert _HEADER.size + _CHECKSUM_BYTES == SHARD_HEADER_BYTES
@@ -52,12 +52,12 @@ assert _FRAME_HEAD.size == FRAME_HEAD_BYTES
 
 
 class BadFrame(ValueError):
-    """Bytes that are not what the writer wrote there. `str()` says how they differ."""
+    """A shard header or frame is corrupt. The message describes the mismatch."""
 
 
 @dataclass(frozen=True, slots=True)
 class ShardHeader:
-    """What a shard file says of itself, enough to read it without any database."""
+    """The header of a shard file, which is enough to parse the file without the database."""
 
     blob_id: UUID
     index: int
@@ -82,7 +82,7 @@ def pack_header(header: ShardHeader) -> bytes:
 
 
 def unpack_header(data: bytes | memoryview) -> ShardHeader:
-    """Raises `BadFrame` where the bytes are not a header of a version that is known here."""
+    """Parse a shard header. Raises `BadFrame` if it is corrupt or has an unsupported version."""
     if len(data) < SHARD_HEADER_BYTES:
         raise BadFrame(f"a shard header has {SHARD_HEADER_BYTES} bytes; there are {len(data)}")
     magic, version, size, flags, k, m, index, segment_bytes, plain_bytes, blob_id = _HEADER.unpack_from(data)
@@ -97,7 +97,7 @@ def unpack_header(data: bytes | memoryview) -> ShardHeader:
 
 
 def shard_seed(blob_id: UUID, index: int) -> int:
-    """Where the seeds of a shard's frames begin; computed once per shard."""
+    """Return the base seed for the checksums of a shard's frames."""
     return xxhash.xxh3_64_intdigest(blob_id.bytes + bytes((index,)))
 
 
@@ -106,7 +106,7 @@ def frame_head(seed: int, segment: int, fragment: bytes | memoryview) -> bytes:
 
 
 def open_frame(seed: int, segment: int, frame: bytes | memoryview, fragment_bytes: int) -> memoryview:
-    """The verified fragment of a frame. Raises `BadFrame`."""
+    """Verify a frame and return its fragment. Raises `BadFrame` if it is corrupt."""
     if len(frame) != FRAME_HEAD_BYTES + fragment_bytes:
         raise BadFrame(f"frame {segment} has {len(frame)} bytes of {FRAME_HEAD_BYTES + fragment_bytes}")
     length, checksum = _FRAME_HEAD.unpack_from(frame)

@@ -1,7 +1,7 @@
-"""The identity of a store directory: `store.json`, made once, so that drives can move between hosts.
+"""Manages `store.json`, the permanent identity of a store directory that lets drives move between hosts.
 
-A directory without its `store.json` (an unmounted drive, say) is no store: nothing is written there.
-Must not know: numbers, which the regional database gives to ids.
+A directory without this file, such as the mount point of an unmounted drive, is not a store and is never written to.
+The regional database assigns store numbers to the ids.
 """
 
 from __future__ import annotations
@@ -19,28 +19,28 @@ from dataplane.shards.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY, make_
 IDENTITY_FILE = "store.json"
 
 LOST_AND_FOUND = "lost+found"
-"""What a file system makes by itself."""
+"""The directory that a new file system creates by itself. A drive with only this entry counts as empty."""
 
 _FORMAT = 1
 _ID_BYTES = 16
 
 
 class NotAStore(ValueError):
-    """The directory has no identity, or one that cannot be read here."""
+    """The directory has no store identity, or one that this release cannot read."""
 
 
 class NotBlank(ValueError):
-    """The directory holds something. `str()` says what."""
+    """The directory is not empty. The message names an entry that it contains."""
 
 
 @dataclass(frozen=True, slots=True)
 class StoreIdentity:
     id: str
-    """32 hexadecimal digits."""
+    """The store id, as 32 hexadecimal digits."""
 
 
 def read_identity(path: Path) -> StoreIdentity:
-    """Raises `NotAStore`, also where the directory itself is not there."""
+    """Read a store's identity. Raises `NotAStore` if it is missing or invalid, or the directory does not exist."""
     file = path / IDENTITY_FILE
     try:
         document = json.loads(file.read_bytes())
@@ -54,9 +54,10 @@ def read_identity(path: Path) -> StoreIdentity:
 
 
 def prepare_store(path: Path) -> StoreIdentity:
-    """Makes the directory a store if it is none yet; idempotent. Raises OSError or `NotAStore`.
+    """Initialize a directory as a store unless it already is one, and return its identity.
 
-    Several processes may do so at once: the first identity that is linked into place wins.
+    Several processes may do this at once. The first identity that is linked into place wins. Raises OSError or
+    `NotAStore`.
     """
     make_durable_directory(path)
     make_directories(path)
@@ -70,9 +71,9 @@ def prepare_store(path: Path) -> StoreIdentity:
 
 
 def make_store_anew(path: Path, store_id: str) -> None:
-    """Makes an empty directory the store `store_id`, in the place of a drive that is gone; idempotent.
+    """Initialize an empty directory as the store `store_id`, to replace a lost drive. This is idempotent.
 
-    Raises `NotBlank` where there is something, `NotAStore` where it is another store, OSError.
+    Raises `NotBlank` if the directory is not empty, `NotAStore` if it holds another store, or OSError.
     """
     if not (path / IDENTITY_FILE).exists():
         _require_blank(path)
@@ -86,7 +87,7 @@ def make_store_anew(path: Path, store_id: str) -> None:
 
 
 def _require_blank(path: Path) -> None:
-    """What an earlier try left behind counts as nothing."""
+    """Raise `NotBlank` unless the directory is empty, apart from the leftovers of an earlier attempt."""
     for entry in path.iterdir():
         ours = entry.name in {SHARDS_DIRECTORY, TEMPORARY_DIRECTORY}
         if ours and not any(file for _, _, files in os.walk(entry) for file in files):

@@ -1,7 +1,7 @@
-"""One shard looked at: is it there, has it its length, does its header name it, is every frame what was written.
+"""Verifies a shard's presence, length, header and frame checksums.
 
-Reads in pieces of about 1 MiB, one after the other, so that memory is bounded and the lanes stay free for requests.
-Must not know: who asks, what is done about it, any row.
+The shard is read sequentially in pieces of about 1 MiB, which bounds memory use and leaves the drive's threads free for
+requests.
 """
 
 from __future__ import annotations
@@ -25,20 +25,20 @@ from dataplane.transport.base import (
 )
 
 PIECE_BYTES = 1 << 20
-"""Read at once; more only where a single frame is longer."""
+"""The size of one read. It is exceeded only if a single frame is larger."""
 
 Pace = Callable[[int], Awaitable[None]]
-"""Awaited before so many bytes are read."""
+"""A rate-limiting callback, which is awaited with the number of bytes before they are read."""
 
 
 class ShardState(enum.StrEnum):
     GOOD = "good"
     MISSING = "missing"
-    """The store is there and has no such file."""
+    """The store is available, but the file does not exist."""
     CORRUPT = "corrupt"
-    """Something is there that is not the shard, or that the drive cannot read."""
+    """The file exists, but has the wrong content or cannot be read from the drive."""
     UNREACHABLE = "unreachable"
-    """The store is away or does not work: nothing is known of the shard."""
+    """The store is unavailable, so the state of the shard is unknown."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,11 +46,11 @@ class ShardFinding:
     state: ShardState
     bytes_read: int = 0
     detail: str = ""
-    """What is wrong, in words; "" for a good shard."""
+    """A description of the problem, or "" for an intact shard."""
 
 
 class ShardSource(Protocol):
-    """One shard file, wherever it is. Both methods raise `ShardFailure`."""
+    """Read access to one local or remote shard file. Both methods raise `ShardFailure`."""
 
     async def length(self) -> int: ...
 
@@ -60,7 +60,7 @@ class ShardSource(Protocol):
 async def inspect_shard(
     transport: ShardTransport, blob: BlobRecord, index: int, *, full: bool, pace: Pace | None = None
 ) -> ShardFinding:
-    """Looks at shard `index` of `blob` on the store that its row names: length and header, with `full` every frame."""
+    """Check the length and header of shard `index` on its recorded store and, if `full` is set, every frame."""
     source = _TransportSource(transport, blob, index)
     try:
         return await inspect_source(source, blob, index, full=full, pace=pace)
@@ -71,7 +71,7 @@ async def inspect_shard(
 async def inspect_source(
     source: ShardSource, blob: BlobRecord, index: int, *, full: bool, pace: Pace | None = None
 ) -> ShardFinding:
-    """The same for a file that is reached otherwise."""
+    """Check a shard like `inspect_shard`, but read it from `source`."""
     stripes = Stripes.of(blob)
     bytes_read = 0
     try:
@@ -92,7 +92,7 @@ async def inspect_source(
 
 
 def state_of(failure: ShardFailure) -> ShardState:
-    """What a failed read says of the shard."""
+    """Return the shard state that a read failure indicates."""
     if isinstance(failure, ShardMissing):
         return ShardState.MISSING
     return ShardState.CORRUPT if isinstance(failure, ShardUnreadable) else ShardState.UNREACHABLE
@@ -100,7 +100,7 @@ def state_of(failure: ShardFailure) -> ShardState:
 
 @dataclass(frozen=True, slots=True)
 class _Piece:
-    """An extent of the file and the frames in it; the first one begins with the header."""
+    """An extent of a shard file and the frames in it. The first extent includes the header."""
 
     extent: Extent
     segments: range
@@ -119,7 +119,7 @@ def _pieces(stripes: Stripes) -> Iterator[_Piece]:
 
 
 def _verify(piece: _Piece, data: bytes | memoryview, blob: BlobRecord, index: int, stripes: Stripes) -> None:
-    """Raises `BadFrame`."""
+    """Verify the header and frames in a piece of a shard. Raises `BadFrame`."""
     start, _ = piece.extent
     if start == 0:
         header = unpack_header(data[:SHARD_HEADER_BYTES])
@@ -134,7 +134,7 @@ def _verify(piece: _Piece, data: bytes | memoryview, blob: BlobRecord, index: in
 
 
 class _TransportSource:
-    """A shard through the transport."""
+    """A `ShardSource` that reads through the shard transport."""
 
     def __init__(self, transport: ShardTransport, blob: BlobRecord, index: int) -> None:
         self._transport = transport

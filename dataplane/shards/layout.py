@@ -1,16 +1,16 @@
-"""Where things lie in a store directory, and how it is laid out at first.
+"""Defines and creates the layout of a store directory.
 
     store.json                                   identity
     tmp/<2 hex>/<blob id>.<index>.<random>       being written
     shards/<2 hex>/<2 hex>/<blob id>.<index>     durable
 
-Below `shards` the two levels are hexadecimal digits 5-8 of the blob id, which change every 65 seconds and
-come round after 50 days: 65,536 leaves. Writers of a moment share a leaf and its sync, and a directory is
-made once a minute, not for nearly every write. Below `tmp` it is the id modulo 64, which is random.
+The two levels under `shards` are hexadecimal digits 5-8 of the blob id. They change every 65 seconds and wrap after 50
+days, which gives 65,536 leaf directories. Concurrent writers share a leaf and its sync, and a directory is created
+about once a minute instead of for almost every write.
 
-That fan-out is for the file system. A new file's inode comes from the block group of the directory it is
-made in, so a single `tmp` would crowd all shards of a store into one group, and ext4 without a journal
-looks at each inode deleted there of late before it gives one out (measured: 180 against 9 µs a file).
+The level under `tmp` is the id modulo 64, which is random. A new file's inode is allocated from its directory's block
+group, so a single `tmp` would crowd all of a store's shards into one group. ext4 without a journal checks every
+recently deleted inode of the group before it allocates one (measured: 180 instead of 9 µs per file).
 """
 
 from __future__ import annotations
@@ -44,10 +44,7 @@ def temporary_path(store: str, blob_id: UUID, index: int) -> str:
 
 
 def make_directories(store: Path) -> None:
-    """Makes what is missing of a store's fixed directories; their names in `store` are for the caller to sync.
-
-    Raises OSError.
-    """
+    """Create any missing fixed directories of a store. The caller must sync `store`. Raises OSError."""
     shards, temporary = store / SHARDS_DIRECTORY, store / TEMPORARY_DIRECTORY
     for directory in (shards, temporary):
         if not directory.is_dir():
@@ -59,7 +56,7 @@ def make_directories(store: Path) -> None:
 
 
 def _scatter_subdirectories(directory: Path) -> None:
-    """Asks ext4 to put the subdirectories into block groups far apart (`chattr +T`); others refuse, which is fine."""
+    """Make ext4 spread the subdirectories across block groups (`chattr +T`). Other file systems are left as is."""
     descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         flags = bytearray(_FLAGS.size)

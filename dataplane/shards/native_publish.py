@@ -1,4 +1,4 @@
-"""The native part of writes (`publish.c`), where it was built. Cheap to import."""
+"""Lazily loads the optional C extension that writes shards (`publish.c`)."""
 
 from __future__ import annotations
 
@@ -10,14 +10,16 @@ from functools import lru_cache
 from dataplane.transport.base import Buffer
 
 MAX_BUFFERS = 8
-"""Of one shard."""
+"""The maximum number of buffers per shard in a native write."""
 
 WholeShard = tuple[bytes, bytes, bytes, tuple[Buffer, ...]]
-"""Temporary path, directory, name in it, contents."""
+"""A shard for a native write, as (temporary path, directory, file name, contents)."""
 
 NativePublish = Callable[[tuple[WholeShard, ...]], tuple[tuple[int, int], ...] | None]
-"""`publish` of publish.c: for each shard the `Step` that failed and its errno. None where the kernel does not sync
-several files at once; nothing was touched then."""
+"""The type of `publish` in publish.c, which returns the failed `Step` and its errno for each shard.
+
+It returns None without writing anything if the kernel cannot sync several files at once.
+"""
 
 
 class Step(enum.IntEnum):
@@ -31,7 +33,7 @@ class Step(enum.IntEnum):
 
 @lru_cache(maxsize=1)
 def native_publish() -> NativePublish | None:
-    """None where the native part was not built."""
+    """Return the native write function, or None if the extension was not built."""
     try:
         found: NativePublish = importlib.import_module("dataplane.shards._publish").publish
     except (AttributeError, ImportError):

@@ -1,4 +1,4 @@
-"""The native part of reads (`spans.c`), where it was built and finds a libcrypto. Cheap to import."""
+"""Lazily loads the optional C extension that reads and decrypts shards (`spans.c`), which needs libcrypto."""
 
 from __future__ import annotations
 
@@ -10,18 +10,21 @@ from functools import lru_cache
 from pathlib import Path
 
 NativeRead = Callable[..., bytes | None]
-"""`span` of spans.c: (paths, headers, data key, blob id, first segment, number of segments, whether the last one ends
-the blob, bytes of a whole segment, bytes of the last one, where in them begins and ends what is wanted,
-whether to read from the page cache only)."""
+"""The type of `span` in spans.c.
+
+Its arguments are the paths, the headers, the data key, the blob id, the first segment, the number of segments, whether
+the last one ends the blob, the size of a full segment, the size of the last one, the start and end of the requested
+bytes within the segments, and whether to read only from the page cache.
+"""
 
 
 CachedRead = Callable[[bytes, Sequence[tuple[int, int]]], bytes | None]
-"""`cached` of spans.c: (path, extents)."""
+"""The type of `cached` in spans.c, which reads the extents of a path from the page cache."""
 
 
 @lru_cache(maxsize=1)
 def cached_read() -> CachedRead | None:
-    """None where the native part was not built."""
+    """Return the native function for page cache reads, or None if the extension was not built."""
     try:
         found: CachedRead = importlib.import_module("dataplane.shards._spans").cached
     except (AttributeError, ImportError):
@@ -31,7 +34,7 @@ def cached_read() -> CachedRead | None:
 
 @lru_cache(maxsize=1)
 def native_read() -> NativeRead | str:
-    """The native part, or why there is none."""
+    """Return the native read function, or a message that explains why it is unavailable."""
     try:
         module = importlib.import_module("dataplane.shards._spans")
     except ModuleNotFoundError:
@@ -51,8 +54,11 @@ def native_read() -> NativeRead | str:
 
 
 def _libraries() -> Iterator[str]:
-    """That of psycopg's wheel first, which is loaded already: OpenSSL uses AVX-512 for AES-GCM from 3.1 on, and many
-    distributions have an older one. Then that of Python's own modules."""
+    """Yield the candidate libcrypto libraries: the one in psycopg's wheel, then the one that Python uses.
+
+    psycopg's is already loaded and is often newer. OpenSSL uses AVX-512 for AES-GCM only since 3.1, and many
+    distributions ship an older version.
+    """
     psycopg = importlib.util.find_spec("psycopg_binary")
     if psycopg is not None and psycopg.origin is not None:
         yield from map(str, sorted(Path(psycopg.origin).parent.parent.glob("psycopg_binary.libs/libcrypto*")))

@@ -1,7 +1,7 @@
-"""One try at writing a blob: its id, stores and key, and what became of each shard.
+"""One attempt at writing a blob, with its id, stores and key and the outcome of each shard.
 
-Seals and codes each segment inline (0.25 ms per MiB), sends the frames to all groups at once, and follows
-the quorum. Must not know: other tries, other blobs, objects.
+Each segment is encrypted and erasure coded on the event loop (0.25 ms per MiB). The frames are sent to all write groups
+concurrently, and the write quorum is tracked.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ Headers = Mapping[int, bytes] | None
 
 
 class PlacedBlob:
-    """Shards of one blob on their way; for one task at a time."""
+    """The shards of a blob that is being written. Only one task may use it at a time."""
 
     def __init__(
         self,
@@ -44,7 +44,7 @@ class PlacedBlob:
         size: int | None,
         leave: Callable[[asyncio.Task[Failures]], None],
     ) -> None:
-        """`leave` takes over the tasks of stragglers."""
+        """Choose the blob's id, key and stores. `leave` takes ownership of writes that are still running at quorum."""
         self.plan = WritePlan(profile)
         self._transport = transport
         self._settings = settings
@@ -76,10 +76,11 @@ class PlacedBlob:
         )
 
     async def send(self, index: int, segment: bytes, *, final_size: int | None) -> None:
-        """Sends segment `index` (an empty one: none) to all shards; with `final_size` it is the last one.
+        """Send segment `index` to all shards. An empty segment sends no frame, and `final_size` marks the last one.
 
-        On the first one a shard whose store fails is tried on the next store of the ranking. Returns when
-        each shard has taken it, failed, or is late beyond grace. Raises where the quorum is lost.
+        If a store fails on the first segment, its shard is retried on the next store in the ranking. Return when every
+        shard has accepted the segment, failed or exceeded the grace period. Raises `StorageFull` or `QuorumNotReached`
+        if the quorum is lost.
         """
         frames = self._frames(index, segment, last=final_size is not None) if segment else {}
         headers = self._headers(final_size) if final_size is not None else None
@@ -97,7 +98,7 @@ class PlacedBlob:
         self._require_quorum()
 
     async def discard(self) -> None:
-        """Removes all shards, published or not. Does not raise."""
+        """Remove all shards, including published ones. This never raises."""
         for group in self._groups:
             await group.discard()
 
@@ -116,7 +117,7 @@ class PlacedBlob:
         return self._transport.write_groups(self.blob_id, numbers, self._expected_bytes)
 
     def _replace(self, failures: Failures) -> dict[int, StoreRecord]:
-        """Gives failed shards stores that were not tried yet, as far as there are any."""
+        """Assign untried stores to the failed shards, as far as any remain, and return the new assignments."""
         stores = spread(self._ranking, len(failures), self._tried)
         replaced = dict(zip(failures, stores, strict=False))
         self._tried += stores
@@ -137,7 +138,7 @@ class PlacedBlob:
     async def _send_to(
         self, groups: Sequence[WriteGroup], frames: Frames, headers: Headers
     ) -> tuple[Failures, set[int]]:
-        """One step of the groups: what failed and what is late, by shard."""
+        """Send the frames to the groups, and return the failures and the late shards by index."""
         late: set[int] = set()
         if len(groups) == 1:
             failures = dict(await groups[0].append(frames, headers))
@@ -188,7 +189,7 @@ class PlacedBlob:
         waiting: Collection[asyncio.Task[Failures]],
         failures: Failures,
     ) -> bool:
-        """True where the quorum needs none of the groups that are still waited for."""
+        """Return whether the quorum is met without the groups that have not responded yet."""
         lost = set(self.plan.failed) | set(failures)
         for task in waiting:
             lost.update(group_of[task].indexes)

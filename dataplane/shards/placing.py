@@ -1,7 +1,4 @@
-"""Which profile and which stores a new blob gets, from the stores that are available and have free space.
-
-Must not know: how shards are written.
-"""
+"""Chooses the erasure coding profile and candidate stores for a new blob, by availability and free space."""
 
 from __future__ import annotations
 
@@ -18,28 +15,27 @@ from dataplane.transport.base import ShardTransport
 
 @dataclass(frozen=True, slots=True)
 class WriteSettings:
-    """How blobs are written."""
+    """The settings for writing blobs."""
 
     segment_bytes: int = 1 << 20
     wanted_profile: Profile | None = None
-    """Of the region; None: the ladder decides."""
+    """The region's configured erasure coding profile, or None to choose one from the profile ladder."""
     floor_profile: Profile | None = None
-    """Writes that would survive fewer losses than this one are refused."""
+    """The minimum profile. Writes that would tolerate fewer lost shards are rejected."""
     max_bytes_in_flight: int = 48 << 20
-    """Of all writers of the process together: segments on their way to the stores, with all that is made of them."""
+    """The process-wide memory limit for segments being written, including their encrypted and encoded copies."""
     straggler_grace_seconds: float = 1.0
-    """How long a reached quorum waits for the rest."""
+    """The time to wait for the remaining shards once the quorum is reached."""
 
 
 async def choose_stores(
     transport: ShardTransport, size: int | None, settings: WriteSettings, wanted: Profile | None = None
 ) -> tuple[list[StoreRecord], Profile]:
-    """The stores that may take shards of a blob of `size` bytes (None: not known), and its profile.
+    """Return the eligible stores and the profile for a blob of `size` bytes, which is None if unknown.
 
-    `wanted` is its bucket's, which goes before the region's.
-
-    The best profile for which enough stores live and have room for its shards. Never one without a spare
-    while two domains live. Raises `StorageFull` or `QuorumNotReached`.
+    The result is the best profile for which enough stores are available and have space. The bucket's profile `wanted`
+    takes precedence over the region's. With two or more failure domains, a profile without parity is used only if it is
+    requested. Raises `StorageFull` or `QuorumNotReached`.
     """
     live = await transport.writable(0)
     profiles = fitting_profiles(live, floor=settings.floor_profile, wanted=wanted or settings.wanted_profile)
@@ -55,10 +51,10 @@ async def choose_stores(
 def fitting_profiles(
     stores: Sequence[StoreRecord], *, floor: Profile | None = None, wanted: Profile | None = None
 ) -> list[Profile]:
-    """The profiles that blobs on these stores may have, best first.
+    """Return the profiles that these stores can support, best first.
 
-    Where the nodes are of several cells, those come first that survive the loss of any one: of two cells with three
-    nodes each, 2+2 does and 4+2 does not. What the region names for itself is not judged.
+    If the nodes span several cells, profiles that survive the loss of any one cell come first. With two cells of three
+    nodes each, 2+2 does and 4+2 does not. The explicitly configured profile `wanted` is exempt from this rule.
     """
     domains = domain_count(stores)
     fitting = [
@@ -70,10 +66,10 @@ def fitting_profiles(
 
 
 def better_profiles(present: Profile, fitting: Sequence[Profile], domains: int) -> list[Profile]:
-    """The profiles with which a blob may be re-encoded, best first, where it has `present`; empty: it keeps that.
+    """Return the profiles to which a blob may be re-encoded from `present`, best first, or [] to leave it as is.
 
-    `fitting` are those that it could have if it were written now (`fitting_profiles`). It never survives fewer losses
-    than before; and where only stores are missing for what it has, it waits for them.
+    `fitting` is the result of `fitting_profiles` for a new blob. Re-encoding never reduces parity. If there are
+    currently too few failure domains for `present`, the blob waits for them to return.
     """
     if present in fitting:
         return [profile for profile in fitting[: fitting.index(present)] if profile.m >= present.m]
@@ -83,7 +79,7 @@ def better_profiles(present: Profile, fitting: Sequence[Profile], domains: int) 
 
 
 def shard_bytes(size: int | None, profile: Profile, settings: WriteSettings) -> int:
-    """Length of each shard file of a blob; of one segment where the size is not known."""
+    """Return the length of each shard file of a blob. If `size` is None, assume one segment."""
     plain = settings.segment_bytes if size is None else size
     return Stripes(plain, settings.segment_bytes, profile, sealed=True).shard_bytes
 

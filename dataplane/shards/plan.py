@@ -1,4 +1,4 @@
-"""Decisions of a quorum write and of a read from any k shards. Pure: told what happened, says what to do."""
+"""State machines that decide the outcome of a quorum write and select the k shards for a read."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from dataplane.contracts import Profile
 
 class Verdict(enum.Enum):
     WAIT = "wait"
-    """Not decided yet."""
+    """The outcome is not decided yet."""
     COMMIT = "commit"
-    """The quorum is durable."""
+    """A quorum of shards is durable."""
     ABORT = "abort"
     """The quorum can no longer be reached."""
 
 
 class WritePlan:
-    """Follows the shards of one blob being written, by index."""
+    """Tracks which shards of a blob write are durable and which have failed."""
 
     def __init__(self, profile: Profile) -> None:
         self.profile = profile
@@ -34,14 +34,14 @@ class WritePlan:
         return frozenset(self._failed)
 
     def ack(self, index: int) -> None:
-        """Shard `index` is durable under its final name."""
+        """Record that shard `index` is durable under its final name."""
         self._known(index)
         if index in self._failed:
             raise ValueError(f"shard {index} failed before; it cannot be durable now")
         self._durable.add(index)
 
     def fail(self, index: int) -> None:
-        """Shard `index` will not become durable in this write."""
+        """Record that shard `index` will not become durable in this write."""
         self._known(index)
         self._durable.discard(index)
         self._failed.add(index)
@@ -56,7 +56,7 @@ class WritePlan:
         return Verdict.WAIT
 
     def owed(self) -> tuple[int, ...]:
-        """Indexes that are not durable (yet)."""
+        """Return the indexes of the shards that are not durable yet."""
         return tuple(i for i in range(self.profile.shards) if i not in self._durable)
 
     def _known(self, index: int) -> None:
@@ -65,10 +65,10 @@ class WritePlan:
 
 
 class ReadPlan:
-    """Which shards a read uses: k of them, data shards first, others only where those fail.
+    """Selects the k shards for a read, and replacements for those that fail.
 
-    `order` lists the shards that exist by cost, the cheapest first; data shards come before parity, because
-    they need no decoding, which costs less than the way to a `far` one all the same. Doubted shards come last of all.
+    `order` lists the existing shards, cheapest first. Data shards are preferred because they need no decoding, but
+    local parity is still cheaper than a remote (`far`) data shard. Suspect (`doubted`) shards come last.
     """
 
     def __init__(
@@ -85,7 +85,7 @@ class ReadPlan:
 
     @property
     def left(self) -> int:
-        """Shards that have not failed."""
+        """The number of shards that have not failed."""
         return sum(i not in self._failed for i in self._order)
 
     @property
@@ -93,15 +93,18 @@ class ReadPlan:
         return self.left < self.profile.k
 
     def fail(self, index: int) -> None:
-        """Shard `index` is missing or bad as a whole; it is not asked for again in this read."""
+        """Exclude shard `index` from the rest of this read, because it is missing or entirely unusable."""
         self._failed.add(index)
 
     def doubt(self, index: int) -> None:
-        """Shard `index` was late, or one of its fragments was bad; others may be good, where no other shard is left."""
+        """Use shard `index` only as a last resort, because it was late or had a corrupt fragment."""
         self._doubted.add(index)
 
     def wanted(self, have: Iterable[int] = (), asked: Iterable[int] = ()) -> list[int]:
-        """The shards to read now so that, with the good (or expected) ones in `have`, there are k; none of `asked`."""
+        """Return the shards to read next to reach k.
+
+        `have` are the shards that are verified or still pending. Shards in `asked` are not returned again.
+        """
         good = set(have)
         done = good | self._failed | set(asked)
         candidates = [i for i in self._order if i not in done]

@@ -1,9 +1,8 @@
-"""Blobs read from shards: any k verified fragments make a segment (`dataplane.shards.fragments`).
+"""Reads blobs from shards, decoding each segment from any k verified fragments (`dataplane.shards.fragments`).
 
-Only the segments that a range covers are read. Up to two segments are read ahead, while memory allows. Blobs
-whose data shards are on this node have a fast path (`dataplane.shards.spans`); from the first segment that it does not
-return, a read goes on without it.
-Must not know: objects, parts, metadata, which shards are used.
+Only the segments that a range covers are read, with up to two read ahead while memory allows. Blobs whose data shards
+are on this node use a fast path (`dataplane.shards.spans`). If that fails to return a segment, the rest of the read
+uses the general path.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ from dataplane.transport.base import ShardTransport
 logger = logging.getLogger(__name__)
 
 LONG_SEGMENTS = 3 * SPAN_SEGMENTS
-"""A shorter read is over before threads have gained anything."""
+"""The minimum number of segments for decrypting in a thread. Shorter reads finish before it pays off."""
 
 Span = TypeVar("Span", bound=Sequence[SegmentRange])
 Plain = TypeVar("Plain")
@@ -42,19 +41,21 @@ Plain = TypeVar("Plain")
 
 @dataclass(frozen=True, slots=True)
 class ReadSettings:
-    """How blobs are read."""
+    """The settings for reading blobs."""
 
     read_ahead_segments: int = 2
     max_bytes_in_flight: int = 32 << 20
-    """Of all reads of the process together; above it nothing is read ahead. What each read needs to go on at all is
-    bounded by who admits reads."""
+    """The process-wide memory limit above which read-ahead stops.
+
+    Admission control bounds the minimum that each read needs to make progress.
+    """
     patience: Patience = field(default_factory=Patience)
     spare_core: bool = field(default_factory=lambda: len(os.sched_getaffinity(0)) > 1)
-    """Whether a thread can run beside the event loop."""
+    """Whether there is a second CPU core on which a thread can run alongside the event loop."""
 
 
 class ShardReader:
-    """Reads blobs; one per process."""
+    """Reads blobs from their shards. Each process has one instance."""
 
     def __init__(
         self,
@@ -65,8 +66,11 @@ class ShardReader:
         own_files: OwnFiles | None = None,
         on_damage: OnDamage | None = None,
     ) -> None:
-        """`own_files`: of this node, for the fast path. `on_damage` is told of shards that were missing or wrong; the
-        read goes on with others."""
+        """Create the reader.
+
+        `own_files` locates this node's shards for the fast path. `on_damage` is called for each missing or corrupt
+        shard, and the read continues with others.
+        """
         self.transport = transport
         self.envelope = envelope
         self.settings = settings or ReadSettings()
@@ -75,13 +79,12 @@ class ShardReader:
         self._in_flight_bytes = 0
         self._long_reads = 0
         self._threads = ThreadPoolExecutor(1, "cached-reads")
-        """Never waits for a drive."""
+        """The thread that decrypts data from the page cache. It never waits for a drive."""
 
     async def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
-        """The plain bytes [start, stop) in pieces of at most one segment, verified.
+        """Yield the verified plaintext bytes [start, stop) in pieces of at most one segment.
 
-        Close the iterator (`aclose`) where it is not read to its end. Raises `ObjectDamaged`,
-        `EncryptionKeyMissing`.
+        Close the iterator with `aclose` if it is not read to the end. Raises `ObjectDamaged` or `EncryptionKeyMissing`.
         """
         ranges = Stripes.of(blob).cover(start, stop)
         if not ranges:
@@ -118,11 +121,11 @@ class ShardReader:
     async def _fast_path(
         self, spans: SpanReader, ranges: Sequence[SegmentRange]
     ) -> AsyncGenerator[bytes | memoryview, None]:
-        """A piece for each range, up to the first segment that the fast path does not return.
+        """Yield one piece per range, and stop at the first segment that the fast path cannot return.
 
-        What is in the page cache is read on the event loop, a segment between two turns of it. The only long read of
-        the process has it decrypted in a thread while the loop sends; several keep the cores busy anyway. From the
-        first segment on that is not in the cache, all is read ahead in the threads of the drive.
+        Data in the page cache is read on the event loop, one segment per iteration. If this is the process's only long
+        read, a thread decrypts while the loop sends. Several long reads occupy the cores without that. From the first
+        uncached segment onward, the rest is read ahead in the drive's threads.
         """
         came, is_long = 0, len(ranges) >= LONG_SEGMENTS
         self._long_reads += is_long
@@ -156,7 +159,7 @@ class ShardReader:
         ranges: Sequence[SegmentRange],
         spans: SpanReader,
     ) -> AsyncGenerator[memoryview, None]:
-        """A piece for each range, up to the first span that `read` does not return."""
+        """Read the ranges in spans and yield one piece per range, until `read` returns None."""
         grouped = [ranges[i : i + SPAN_SEGMENTS] for i in range(0, len(ranges), SPAN_SEGMENTS)]
         async with aclosing(self._read_ahead(read, grouped, spans.segment_bytes)) as found:
             async for span, plain in found:
@@ -171,12 +174,12 @@ class ShardReader:
     async def _read_ahead(
         self, read: Callable[[Span], Awaitable[Plain]], spans: Iterable[Span], segment_bytes: int
     ) -> AsyncGenerator[tuple[Span, Plain], None]:
-        """Each span with what `read` makes of it, in order, while the next ones are being read."""
+        """Yield each span with the result of `read`, in order, while the following spans are read concurrently."""
         waiting = iter(spans)
         ahead: deque[tuple[Span, asyncio.Task[Plain]]] = deque()
 
         def begin() -> None:
-            """Begins the next span, and those ahead of it while memory allows."""
+            """Start reading the next span, and further ones while memory allows."""
             while sum(len(span) for span, _ in ahead) <= self.settings.read_ahead_segments:
                 if ahead and self._in_flight_bytes + segment_bytes > self.settings.max_bytes_in_flight:
                     return
@@ -217,7 +220,7 @@ def _cut(segment: bytes, wanted: SegmentRange) -> bytes | memoryview:
 
 
 class _BlobReading:
-    """One read of one blob: its fragments, decoded and opened."""
+    """Fetches, decodes and decrypts the segments for one read of a blob."""
 
     def __init__(self, owner: ShardReader, blob: BlobRecord) -> None:
         self._blob = blob
@@ -237,11 +240,11 @@ class _BlobReading:
         await self._fragments.close()
 
     async def segments(self, span: tuple[SegmentRange]) -> bytes:
-        """The one segment of a span, plain. Raises `ObjectDamaged`."""
+        """Return the plaintext of a span that has one segment. Raises `ObjectDamaged`."""
         return await self.segment(span[0].index)
 
     async def segment(self, index: int) -> bytes:
-        """Segment `index`, plain. Raises `ObjectDamaged`."""
+        """Return the plaintext of segment `index`. Raises `ObjectDamaged`."""
         try:
             good = await self._fragments.take(index)
         except TooFewFragmentsError as error:

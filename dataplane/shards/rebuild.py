@@ -1,8 +1,7 @@
-"""Shards of a blob rebuilt from any k verified fragments, segment by segment, in the memory of one segment.
+"""Rebuilds shards from any k verified fragments, with only one segment in memory at a time.
 
-A shard has one possible content, so writing it again over itself is always safe: the new file takes the name when it
-is whole and durable, and until then what had the name stays. What was written is not believed: who asked looks again.
-Must not know: why a shard is rebuilt, rows, which store it should lie on.
+A shard's content is deterministic, so overwriting it is always safe. The existing file remains until the new one is
+complete and durable. The caller must verify the result.
 """
 
 from __future__ import annotations
@@ -19,15 +18,15 @@ from dataplane.shards.inspect import Pace
 from dataplane.transport.base import Buffer, ShardFailure, ShardTransport, WriteGroup
 
 PATIENCE = Patience(hedge_seconds=5.0, least_hedge_seconds=5.0, give_up_seconds=30.0)
-"""Nobody waits for the answer: a slow drive is waited for rather than worked around."""
+"""The timeouts for background reads. No client is waiting, so slow drives get more time before hedging."""
 
 
 @dataclass(slots=True)
 class Rebuilt:
-    """What became of the shards that were to be rebuilt."""
+    """The outcome of rebuilding shards."""
 
     failures: dict[int, ShardFailure] = field(default_factory=dict)
-    """Those that could not be written; the others are durable under their names."""
+    """The shards that could not be written, by index. All others are durable under their final names."""
     bytes_read: int = 0
     bytes_written: int = 0
 
@@ -41,11 +40,12 @@ async def rebuild_shards(
     pace: Pace | None = None,
     on_damage: OnDamage | None = None,
 ) -> Rebuilt:
-    """Writes the shards `targets` (index -> store number), where `blob.stores` says where the others are.
+    """Rebuild the shards `targets` (index -> store number) from the shards on `blob.stores`.
 
-    `bad` shards are read last, and only their good frames are used. `pace` is awaited for the bytes of each segment,
-    `on_damage` is told of further shards that turn out missing or wrong.
-    Raises `TooFewFragmentsError` where a segment cannot be had; nothing has changed then.
+    `bad` shards are read last, and only their intact frames are used. `pace` is awaited with the bytes of each segment,
+    and `on_damage` is called for other shards that prove missing or corrupt.
+
+    Raises `TooFewFragmentsError` if a segment cannot be recovered, in which case nothing has changed.
     """
     writing = ShardsInWriting(transport, blob, targets, replacing=True)
     fragments = FragmentReader(transport, blob, patience=PATIENCE, doubted=bad, on_damage=on_damage)
@@ -73,9 +73,9 @@ async def rebuild_shards(
 
 
 class ShardsInWriting:
-    """The shards `targets` of a blob being written; those that fail leave.
+    """Writes the shards `targets` of a blob, and drops those that fail.
 
-    `replacing`: they may have their names already, and what has them stays until the new file is whole.
+    With `replacing`, the shards may already exist, and each old file remains until the new one is complete.
     """
 
     def __init__(
@@ -104,7 +104,7 @@ class ShardsInWriting:
         await self._send({}, self._headers())
 
     def require_all(self) -> None:
-        """Raises the first `ShardFailure`."""
+        """Raise the first `ShardFailure` if any shard has failed."""
         for failure in self.rebuilt.failures.values():
             raise failure
 

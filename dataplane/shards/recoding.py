@@ -1,8 +1,7 @@
-"""All shards of a blob written by another profile: the same coded segments, cut and coded anew, one at a time.
+"""Re-encodes a blob with a different erasure coding profile, one segment at a time.
 
-Segments stay sealed as they are, so no key is needed, neither the server's nor that of who owns the object. The new
-shards have an id of their own: the old ones stay where they are, and are read by whoever reads them.
-What was written is not believed: who asked looks again. Must not know: rows, why, which profile.
+Segments stay encrypted, so neither the server's key nor the object owner's is needed. The new shards have their own id,
+and the old ones remain readable. The caller must verify the result.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from dataplane.shards.rebuild import PATIENCE, Rebuilt, ShardsInWriting
 from dataplane.transport.base import ShardTransport
 
 Proof = Callable[[int, bytes], None]
-"""Given each segment as it was handed to the codec, in order; raises where it is not what was written once."""
+"""A callback that receives each decoded, still encrypted segment in order, and raises if it is not authentic."""
 
 
 async def recode_shards(
@@ -30,9 +29,9 @@ async def recode_shards(
     pace: Pace,
     on_damage: OnDamage | None = None,
 ) -> Rebuilt:
-    """Writes all shards of `new` from those of `old`. `pace` is awaited for what is read and written of each segment.
+    """Write all shards of `new` from those of `old`. `pace` is awaited with the bytes read and written per segment.
 
-    All or nothing: raises the first `ShardFailure`, `TooFewFragmentsError`, or what `prove` raises.
+    On failure, no new shards remain. Raises the first `ShardFailure`, `TooFewFragmentsError` or any error from `prove`.
     """
     before, after = Stripes.of(old), Stripes.of(new)
     decoder, encoder = codec_for(old.profile), codec_for(new.profile)

@@ -1,10 +1,8 @@
-"""The fast path of reads: whole segments read and decrypted by one native call (`spans.c`), where all data shards of a
-blob lie on drives of this node.
+"""The fast path for reads, which reads and decrypts whole segments in one native call (`spans.c`).
 
-A segment that is in the page cache is read on the event loop, which costs less than a thread; others are read in the
-threads of their drive. The result is None wherever anything is not as it should be: `dataplane.shards.fragments`
-then reads the same bytes, finds out which shard is damaged, and uses others.
-Must not know: what becomes of the bytes.
+It applies if all data shards of a blob are on this node's drives. Segments in the page cache are read on the event
+loop, which is cheaper than a thread, and others in their drive's threads. On any error the result is None.
+`dataplane.shards.fragments` then reads the same bytes, identifies the damaged shard and uses others.
 """
 
 from __future__ import annotations
@@ -25,19 +23,19 @@ from dataplane.transport.base import StoreFailed
 from dataplane.transport.local import NearShards
 
 SPAN_SEGMENTS = 2
-"""Read by one call of a longer read: fewer ways into a thread and back, and what a reply may hold of memory."""
+"""The number of segments per native call in a long read. It balances thread handoffs against memory use."""
 
 
 class OwnFiles(Protocol):
-    """What knows where the shards of this node lie."""
+    """Locates the shard files on this node."""
 
     def near_shards(self, blob_id: UUID, stores: Sequence[int]) -> NearShards | None:
-        """The files of the shards 0, 1, ... in these stores; None unless all are on responsive drives of this node."""
+        """Return the files of shards 0, 1, ... on `stores`, or None unless all are on responsive local drives."""
         ...
 
 
 class SpanReader:
-    """The fast path of one read of one blob."""
+    """Performs one read of a blob through the native fast path."""
 
     def __init__(self, native: NativeRead, near: NearShards, blob: BlobRecord, data_key: bytes) -> None:
         self._native = native
@@ -54,16 +52,19 @@ class SpanReader:
 
     @property
     def one_drive(self) -> bool:
-        """Whether `read` may wait for the drive. Several are read by the slow path, in parallel, with hedges."""
+        """Whether all data shards are on one drive, which `read` requires.
+
+        Shards on several drives are read by the general path, in parallel and with hedging.
+        """
         return self._near.one_drive
 
     def at_once(self, span: Sequence[SegmentRange]) -> bytes | None:
-        """From the page cache alone: never waits for a drive."""
+        """Read a span from the page cache without waiting for a drive, or return None."""
         with tracing.tracer.step("read cached shards", drive=self._near.lane.name):
             return self._read(span, at_once=True)
 
     async def read(self, span: Sequence[SegmentRange]) -> bytes | None:
-        """What is wanted of successive segments, joined, in a thread of their one drive."""
+        """Read the requested bytes of consecutive segments in a thread of their drive. Return None on failure."""
         with contextlib.suppress(StoreFailed), tracing.tracer.step("read shards", drive=self._near.lane.name):
             return await self._near.lane.read(lambda: self._read(span, at_once=False))
         return None
@@ -96,7 +97,7 @@ class SpanReader:
 
 
 def span_reader(own: OwnFiles | None, envelope: Envelope, blob: BlobRecord) -> SpanReader | None:
-    """None where there is no fast path for the blob. Raises as `Envelope.data_key`."""
+    """Return a fast-path reader for the blob, or None if it has none. Raises the errors of `Envelope.data_key`."""
     native = native_read()
     if own is None or blob.encryption is None or isinstance(native, str):
         return None

@@ -1,7 +1,6 @@
-"""Probes whether a store's drive works, and says why it does not.
+"""Probes whether a store's drive works, and reports the reason if it does not.
 
-A probe writes nothing, so it causes no wear and an idle file system stays clean. This module knows nothing of
-databases or of who is told.
+A probe writes nothing, so it causes no wear and an idle file system stays clean.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from dataplane.shards.identity import IDENTITY_FILE, NotAStore, read_identity
 from dataplane.shards.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY
 
 HANGING_SECONDS = 5.0
-"""A drive that takes longer to answer a probe counts as hanging."""
+"""The time after which a drive that has not responded to a probe counts as hanging."""
 
 _ABSENT_NAME = ".probe"
 _BLOCK_BYTES = 4096
@@ -95,7 +94,7 @@ def _layout_fault(path: Path) -> StoreFault | None:
 
 
 def _read_from_device(file: Path) -> None:
-    """Read past the page cache, which keeps answering for a dead device."""
+    """Read a file with direct I/O, because the page cache would still serve it from a dead device."""
     try:
         descriptor = os.open(file, os.O_RDONLY | os.O_DIRECT)
         try:
@@ -131,7 +130,7 @@ def _fault_of(error: OSError) -> StoreFault:
 
 
 class StoreProber:
-    """Probes stores concurrently. A drive that hangs occupies one thread, however often it is asked."""
+    """Probes stores concurrently. A hanging drive occupies only one thread, however often it is probed."""
 
     def __init__(self, stores: Sequence[StoreRecord], *, timeout_seconds: float, probe: Probe = probe_store) -> None:
         self._stores = stores

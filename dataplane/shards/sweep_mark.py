@@ -1,6 +1,6 @@
-"""When a store was last swept, written onto the store: a database that does not know of it is an older one.
+"""Records the time of the last sweep on the store itself, with blocking I/O.
 
-Synchronous. Must not know: databases, what a sweep is.
+A database that has no record of that sweep must be an outdated copy.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ MARK_FILE = "swept.json"
 
 
 def read_mark(store: Path) -> float | None:
-    """Unix seconds; None where there is no mark, or none that can be read. Raises OSError."""
+    """Return the time of the last sweep in Unix seconds, or None if there is no valid mark. Raises OSError."""
     try:
         document = json.loads((store / MARK_FILE).read_bytes())
         return float(document["ended"])
@@ -26,7 +26,7 @@ def read_mark(store: Path) -> float | None:
 
 
 def raise_mark(store: Path, ended: float) -> None:
-    """Writes the mark if it is later than the one there, durably; never an earlier one. Raises OSError."""
+    """Durably record a sweep's end time, unless the existing mark is at least as recent. Raises OSError."""
     known = read_mark(store)
     if known is not None and known >= ended:
         return

@@ -1,7 +1,7 @@
-"""The shard files of a store in a fixed order, from any place on: leaf by leaf, by name within a leaf.
+"""Walks the shard files of a store in a fixed, resumable order: by leaf directory, then by name.
 
-Synchronous; every call may block and raises OSError. A leaf may hold more files than fit into memory: names come in
-bounded bunches, each by a look through the whole leaf. Must not know: rows, what the files hold.
+Every call may block and raise OSError. A leaf may have more names than fit in memory, so they are returned in bounded
+batches, each of which scans the whole leaf.
 """
 
 from __future__ import annotations
@@ -25,12 +25,12 @@ _NAME = re.compile(r"([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{1
 
 
 NAMES_LISTED = 16_384
-"""Of a leaf at once, about 2 MiB."""
+"""The maximum number of names per batch, which take about 2 MiB."""
 
 
 @dataclass(frozen=True, slots=True)
 class FoundShard:
-    """A file whose name is that of a shard, in the leaf where such a shard belongs."""
+    """A file that has a valid shard name and is in the correct leaf directory."""
 
     name: str
     blob_id: UUID
@@ -38,26 +38,26 @@ class FoundShard:
 
 
 class StoreWalk:
-    """Of one store directory."""
+    """Lists, inspects and removes the files of one store directory."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self._root = f"{path}/{SHARDS_DIRECTORY}"
 
     def mark(self) -> str:
-        """Changes where the directories were made anew: after a drive was replaced, or emptied. Raises OSError."""
+        """Return a fingerprint that changes when the store is recreated on a new or emptied drive. Raises OSError."""
         identity, shards = os.stat(f"{self._path}/{IDENTITY_FILE}"), os.stat(self._root)
         return f"{identity.st_ino}.{identity.st_mtime_ns}.{shards.st_ino}"
 
     def leaves(self) -> list[str]:
-        """`0a/5d` and so on, ascending; at most 65,536. What is no directory of ours is left out."""
+        """Return the sorted leaf directories, such as `0a/5d`, ignoring foreign entries. There are at most 65,536."""
         found = []
         for branch in self._branches(self._root):
             found += [f"{branch}/{twig}" for twig in self._branches(f"{self._root}/{branch}")]
         return found
 
     def names(self, leaf: str, after: str, limit: int = NAMES_LISTED) -> list[str]:
-        """The next `limit` names of a leaf in order, strange ones among them; none where the leaf is gone."""
+        """Return the next `limit` names of a leaf in order, including non-shard names, or [] if the leaf is gone."""
         try:
             with os.scandir(f"{self._root}/{leaf}") as entries:
                 return heapq.nsmallest(limit, (entry.name for entry in entries if entry.name > after))
@@ -65,9 +65,9 @@ class StoreWalk:
             return []
 
     def changed_at(self, leaf: str, names: Sequence[str]) -> dict[str, float | None]:
-        """When each file last changed (a rename counts), in Unix seconds; None for what is no file.
+        """Return each file's ctime in Unix seconds, which a rename also updates.
 
-        Those that are gone are left out.
+        Entries that are not regular files map to None, and missing ones are omitted.
         """
         found = {}
         for name in names:
@@ -77,7 +77,10 @@ class StoreWalk:
         return found
 
     def remove(self, leaf: str, name: str) -> int | None:
-        """How many bytes went; None where the file was gone. Not durable: what comes back is found again."""
+        """Delete a file and return its size, or None if it was already gone.
+
+        The deletion is not synced, because the next sweep finds a file that reappears.
+        """
         try:
             size = os.lstat(self._file(leaf, name)).st_size
             os.unlink(self._file(leaf, name))
@@ -103,7 +106,7 @@ def in_bunches(names: Sequence[str], size: int) -> Iterator[Sequence[str]]:
 
 
 def parse_shard(leaf: str, name: str) -> FoundShard | None:
-    """None for a file that is no shard, or that no reader would look for in this leaf."""
+    """Parse a file name. Return None if it is not a shard's name or does not belong in this leaf."""
     match = _NAME.fullmatch(name)
     if match is None:
         return None

@@ -1,10 +1,10 @@
-"""Blobs written to shards: segments sealed, coded and sent to their stores; durable at quorum.
+"""Writes blobs by encrypting and erasure coding their segments and sending them to a quorum of stores.
 
-One blob is one `BlobWriter`: `write` each segment in order, then `finish`, or `discard`. A segment is on its
-way to the stores while the next one arrives; the segments of all writers together are bounded. Where a store
-fails on the first segment another takes its place, since nothing is lost yet; later its shard is owed.
-Stragglers beyond the quorum get a short grace, then they are owed too.
-Must not know: objects, digests, metadata.
+Each blob has a `BlobWriter`. Call `write` for each segment in order, then `finish` or `discard`. One segment is sent
+while the next is received, and the memory of all writers together is bounded.
+
+A store that fails on the first segment is replaced by another. If it fails later, its shard is *owed*, which means left
+for repair. Shards that are still pending at quorum get a short grace period, and are then owed too.
 """
 
 from __future__ import annotations
@@ -23,22 +23,25 @@ from dataplane.shards.placing import WriteSettings, choose_stores
 from dataplane.transport.base import Failures, ShardTransport
 
 MAX_PLACEMENTS = 3
-"""How often the first segment is placed anew when stores fail; the next try goes to those that are left."""
+"""The maximum number of placements tried for the first segment. Each retry uses the remaining stores."""
 
 COPIES_OF_A_SEGMENT = 3
-"""What a segment on its way occupies, in its own size: itself, sealed, and its fragments (with parity up to twice)."""
+"""The memory of an in-flight segment as a multiple of its size: plaintext, ciphertext and fragments.
+
+Parity can make the fragments up to twice as large.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class WrittenBlob:
-    """A blob durable at quorum; the shards in `owed` are not there (yet)."""
+    """A blob that is durable at write quorum. The shards in `owed` are not confirmed and need repair."""
 
     blob: BlobRecord
     owed: tuple[int, ...]
 
 
 class ShardWriter:
-    """Makes `BlobWriter`s; one per process. `envelope` None writes plain."""
+    """Creates `BlobWriter`s. Each process has one instance. If `envelope` is None, data is stored unencrypted."""
 
     def __init__(
         self, transport: ShardTransport, envelope: Envelope | None, settings: WriteSettings | None = None
@@ -52,26 +55,26 @@ class ShardWriter:
     def begin(
         self, size: int | None = None, key: ObjectKey | None = None, profile: Profile | None = None
     ) -> BlobWriter:
-        """A writer of one blob; `size` is its length if known. Nothing is touched before the first segment.
+        """Return a writer for one blob of `size` bytes, if known. No I/O happens before the first segment.
 
-        `key`: what the plain bytes are encrypted with before anything else is done to them. `profile`: the bucket's
-        own, used while enough stores live.
+        `key` is an object key that encrypts the plaintext before any other processing. `profile` is the bucket's
+        erasure coding profile, which is used if enough stores are available.
         """
         return BlobWriter(self, size, key, profile)
 
     async def close(self) -> None:
-        """Waits for shards that were left to become durable by themselves."""
+        """Wait for the shard writes that were still running when their blob reached quorum."""
         if self._stragglers:
             await asyncio.wait(self._stragglers)
 
     def leave(self, task: asyncio.Task[Failures]) -> None:
-        """Keeps a straggler alive until it is done."""
+        """Hold a reference to a straggling shard write until it finishes."""
         self._stragglers.add(task)
         task.add_done_callback(self._stragglers.discard)
 
 
 class BlobWriter:
-    """Writes one blob; for one task at a time."""
+    """Writes one blob. Only one task may use it at a time."""
 
     def __init__(self, owner: ShardWriter, size: int | None, key: ObjectKey | None, profile: Profile | None) -> None:
         self._owner = owner
@@ -89,9 +92,9 @@ class BlobWriter:
         return self._owner.settings.segment_bytes
 
     async def write(self, segment: bytes, *, last: bool) -> None:
-        """Sends one segment; returns when it is on its way and the one before has arrived.
+        """Wait until the previous segment has been written, then start sending `segment`.
 
-        All but the last have `segment_bytes`. Raises `QuorumNotReached` or `StorageFull`.
+        All segments but the last must have `segment_bytes` bytes. Raises `QuorumNotReached` or `StorageFull`.
         """
         settings = self._owner.settings
         if self._ended or not 0 < len(segment) <= settings.segment_bytes:
@@ -112,7 +115,7 @@ class BlobWriter:
         self._owner.memory.give(taken_bytes)
 
     async def finish(self, content_hash: bytes = b"") -> WrittenBlob:
-        """The blob, durable at quorum. Raises `QuorumNotReached` or `StorageFull`."""
+        """Wait until the blob is durable at quorum and return it. Raises `QuorumNotReached` or `StorageFull`."""
         await self._arrived()
         if not self._ended and self._segments:
             raise ValueError("the last segment has not been written")
@@ -129,7 +132,7 @@ class BlobWriter:
         return WrittenBlob(blob if self._profile is None else replace(blob, wanted_profile=self._profile), owed)
 
     async def discard(self) -> None:
-        """Removes everything of the blob, also after `finish`. For the failure path; does not raise."""
+        """Remove all shards of the blob after a failure. This also works after `finish`, and never raises."""
         if self._sending is not None:
             self._sending.cancel()
             await asyncio.gather(self._sending, return_exceptions=True)
