@@ -1,1 +1,1 @@
-"""Background tasks: rules of retrying and pacing, and the loop that works them off. Knows no single kind."""
+"""The generic framework for background tasks: retry and polling rules, and the worker loop."""

@@ -1,7 +1,7 @@
-"""Whether anything was committed to the databases: jobs that only read them need not run while nothing was.
+"""Detects commits to the databases, so that jobs that depend only on them can pause while nothing changes.
 
-A snapshot of PostgreSQL names the transactions that it sees. Two that are equal show the same rows, whoever writes, in
-whatever version, and also behind a pooler, where LISTEN does not work. Must not know: databases, jobs.
+A PostgreSQL snapshot identifies the transactions that it sees, so two equal snapshots show the same rows. This holds
+for any writer of any release, and also behind a pooler, where LISTEN does not work.
 """
 
 from __future__ import annotations
@@ -17,11 +17,14 @@ logger = logging.getLogger(__name__)
 LOOK_EVERY_SECONDS = 1.0
 
 SNAPSHOT = "SELECT concat(pg_current_snapshot(), ' ', pg_postmaster_start_time())"
-"""Of all databases of a server. A standby that takes over may give the same numbers to other transactions."""
+"""The query for a fingerprint of all databases on a server.
+
+It includes the server's start time, because a promoted standby may reuse transaction ids.
+"""
 
 
 class Changes:
-    """What a process knows of them. While it is shown nothing, something may have changed at any moment."""
+    """Tracks whether the databases have changed. Without a current snapshot, it assumes that they always have."""
 
     def __init__(self) -> None:
         self._snapshot: str | None = None
@@ -30,11 +33,11 @@ class Changes:
 
     @property
     def count(self) -> int:
-        """For `after`: to be read before the databases are."""
+        """The change counter to pass to `after`. Read it before reading the databases."""
         return self._count
 
     def show(self, snapshot: str | None) -> None:
-        """None: the databases do not answer."""
+        """Record the latest snapshot and wake waiters if it differs. None means that the databases are unavailable."""
         if snapshot is None or snapshot != self._snapshot:
             self._count += 1
             self._changed.set()
@@ -42,12 +45,12 @@ class Changes:
         self._snapshot = snapshot
 
     async def after(self, count: int) -> None:
-        """Returns once something may have changed since `count` was read."""
+        """Wait until the databases may have changed since `count` was read."""
         while self._snapshot is not None and self._count == count:
             await self._changed.wait()
 
     async def watch(self, look: Callable[[], Awaitable[str]], stop: asyncio.Event) -> None:
-        """Shows what `look` finds, once a second until `stop` is set."""
+        """Poll `look` for the current snapshot once a second, until `stop` is set."""
         while not stop.is_set():
             try:
                 self.show(await look())

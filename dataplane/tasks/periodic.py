@@ -1,7 +1,4 @@
-"""Work by the clock: a job runs every so often, and more seldom while the databases that it reads do not change.
-
-Must not know: single jobs, the task queue.
-"""
+"""Runs periodic jobs, at longer intervals while the databases that they read are unchanged."""
 
 from __future__ import annotations
 
@@ -22,10 +19,10 @@ PERIODIC_GRACE_SECONDS = 2.0
 
 
 async def run_periodically(job: PeriodicJob, stop: asyncio.Event, changes: Changes | None = None) -> None:
-    """Runs `job` at once and then every `every_seconds`, or more seldom while the databases have no `changes`, as its
-    `rest_seconds` say; a failure is logged and does not end it.
+    """Run `job` now and then every `every_seconds`, or every `rest_seconds` while the databases are unchanged.
 
-    One that runs when `stop` is set gets a short grace, then it is cancelled: some work for days.
+    Failures are logged and do not end the loop. When `stop` is set, a running job gets a short grace period and is then
+    cancelled, because some jobs run for days.
     """
     while not stop.is_set():
         seen = 0 if changes is None else changes.count
@@ -45,7 +42,7 @@ async def run_periodically(job: PeriodicJob, stop: asyncio.Event, changes: Chang
 
 
 async def rest(stop: asyncio.Event, changes: Changes, seen: int, seconds: float) -> None:
-    """Waits for `stop`, for a change since `seen`, or for the time to pass."""
+    """Wait until `stop` is set, the databases have changed since `seen`, or `seconds` have passed."""
     changing = asyncio.ensure_future(changes.after(seen))
     try:
         await first_of(stop, {changing}, seconds)
@@ -62,7 +59,7 @@ def _record_run(job: PeriodicJob, error: BaseException | None) -> None:
 
 
 def say_failure(log: logging.Logger, what: str, error: BaseException, **about: object) -> None:
-    """With a traceback only where it may be a mistake of ours, not where something that the work needs is away."""
+    """Log a failure, with a traceback only if it may be a bug and not an unavailable dependency."""
     if _is_without_database(error):
         log.warning("%s: no database", what, extra={**about, "error": str(_first(error)).strip()})
     elif isinstance(error, Unavailable):

@@ -1,4 +1,4 @@
-"""The queue as the worker sees it; `dataplane.metadata.tasks.task_rows` is it. Must not know: tables, single kinds."""
+"""The worker's interface to the task queue, implemented by `dataplane.metadata.tasks.task_rows`."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class ClaimedTask(Protocol):
 
     @property
     def tries(self) -> int:
-        """Counts this one; crashed ones too."""
+        """The number of attempts, including this one and those whose worker crashed."""
         ...
 
 
@@ -30,7 +30,7 @@ class TaskCount(Protocol):
 
     @property
     def state(self) -> str:
-        """`pending` (due), `waiting` (its time has not come), `running` or `dead`."""
+        """The state of the tasks: `pending` (due), `waiting` (not due yet), `running` or `dead`."""
         ...
 
     @property
@@ -38,34 +38,43 @@ class TaskCount(Protocol):
 
     @property
     def oldest_seconds(self) -> float:
-        """How long the longest waiting of them has been due."""
+        """The time for which the oldest of these tasks has been due."""
         ...
 
 
 class TaskQueue(Protocol):
-    """The rows; `dataplane.metadata.tasks.task_rows` has them. Claims are fenced: who lost a task changes nothing."""
+    """A queue of background tasks.
+
+    Claims are fenced: if the worker has lost a task, `complete`, `fail` and `give_back` change nothing and return
+    False.
+    """
 
     async def claim(
         self, kind: str, limit: int, lease_seconds: float, settle_seconds: float = 0.0, total: int | None = None
     ) -> Sequence[ClaimedTask]:
-        """Tasks that have been due for `settle_seconds`, by priority, the longest waiting first; at most as many as
-        leave no more than `total` of the kind running everywhere."""
+        """Claim up to `limit` tasks that have been due for `settle_seconds`, by priority and then oldest first.
+
+        `total` limits the number of tasks of this kind that run concurrently across all processes.
+        """
         ...
 
     async def kinds_with_tasks(self, kinds: Sequence[str]) -> Collection[str]:
-        """Those of `kinds` of which there are tasks, due or not: one cheap question while there is nothing to do."""
+        """Return the subset of `kinds` that have tasks, due or not. Idle workers poll with this one cheap query."""
         ...
 
     async def renew(self, tasks: Sequence[Any], lease_seconds: float) -> Collection[int]:
-        """The ids of those that are still this process's, for another `lease_seconds`."""
+        """Extend the tasks' leases by `lease_seconds` from now, and return the ids that this process still holds."""
         ...
 
     async def complete(self, task: Any) -> bool:
-        """This and the next two: False where the task was lost; nothing changed then."""
+        """Mark a task as finished. Return False if it was lost."""
         ...
 
     async def fail(self, task: Any, error: str, retry_seconds: float | None, *, priority: int | None = None) -> bool:
-        """`retry_seconds` None: the task is dead. `priority` None: as it was."""
+        """Record a failure and schedule a retry.
+
+        If `retry_seconds` is None, the task is marked dead. If `priority` is None, the priority is unchanged.
+        """
         ...
 
     async def give_back(self, task: Any, reason: str | None = None, seconds: float = 0.0) -> bool:

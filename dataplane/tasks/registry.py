@@ -1,4 +1,4 @@
-"""The kinds of tasks a process works off, and the jobs it does by the clock. Must not know: the queue, single kinds."""
+"""Describes the task kinds and periodic jobs that a process runs."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from dataplane.tasks.rules import RetryPolicy
 Payload = Mapping[str, Any]
 
 REST_SECONDS = 30.0
-"""How long what waits only for its time, not for a change, may wait longer: see `PeriodicJob.rest_seconds`."""
+"""The `PeriodicJob.rest_seconds` of jobs whose work can become due with time, without a database change."""
 UNCHANGED_REST_SECONDS = 120.0
-"""The same for what nothing but a change gives work to."""
+"""The `PeriodicJob.rest_seconds` of jobs that get new work only from a database change."""
 
 
 class FailedWithPriority(Exception):
-    """A failure that has learnt how urgent the task is from now on."""
+    """A task failure that also sets the task's priority for future attempts."""
 
     def __init__(self, reason: str, *, priority: int | None = None) -> None:
         super().__init__(reason)
@@ -25,7 +25,7 @@ class FailedWithPriority(Exception):
 
 
 class Postponed(Exception):
-    """Nothing is wrong: the task has to wait, at least for `seconds`."""
+    """Delays a task by at least `seconds` without counting as a failure."""
 
     def __init__(self, reason: str, seconds: float) -> None:
         super().__init__(reason)
@@ -38,25 +38,31 @@ def _always() -> bool:
 
 @dataclass(frozen=True, slots=True)
 class TaskKind:
-    """One kind of task. `run` re-reads all state and is idempotent: it may run twice, also at once."""
+    """A kind of task and its limits.
+
+    `run` must re-read all state and be idempotent, because a task may run twice, even concurrently.
+    """
 
     name: str
     run: Callable[[Payload], Awaitable[None]]
-    """Returns when the task is done; whatever it raises is its failure. `FailedWithPriority` moves it in the
-    queue, `Postponed` only delays it."""
+    """The function that performs a task.
+
+    Any exception is a failure, except `Postponed`, which only delays the task. `FailedWithPriority` also changes its
+    priority.
+    """
     retry: RetryPolicy = field(default_factory=RetryPolicy)
     concurrency: int = 4
-    """How many run side by side in one process."""
+    """The maximum number of concurrent tasks of this kind in one process."""
     total: int | None = None
-    """How many run side by side in all processes of the region; None where the sum of them is no harm."""
+    """The maximum number of concurrent tasks of this kind in the whole region, or None for no limit."""
     lease_seconds: float = 60.0
-    """For how long a worker that died keeps the task from others. One that lives renews it as long as it works."""
+    """The time for which a dead worker's task stays unavailable. A live worker renews the lease while it works."""
     longest_seconds: float = 3600.0
-    """How long an attempt may take; then it is stopped, and has failed."""
+    """The timeout of one attempt, after which it is cancelled and counts as failed."""
     settle_seconds: float = 0.0
-    """How long a task lies in the queue before its first attempt."""
+    """The time that a task waits in the queue before its first attempt."""
     wanted: Callable[[], bool] = _always
-    """While it is False none is begun by this process; what runs goes on."""
+    """A function that returns whether this process may start new tasks. Running tasks are not affected."""
 
     def __post_init__(self) -> None:
         if self.concurrency < 1 or (self.total is not None and self.total < 1):
@@ -67,14 +73,16 @@ class TaskKind:
 
 @dataclass(frozen=True, slots=True)
 class PeriodicJob:
-    """Work done at the start and every so often; idempotent, told nothing."""
+    """An idempotent job without arguments that runs at startup and then at regular intervals."""
 
     name: str
     run: Callable[[], Awaitable[None]]
     every_seconds: float
     rest_seconds: float = 0.0
-    """For work that depends on rows only: while nothing is committed to the databases it is done so often. More than
-    `every_seconds`, or there is no difference. It must write nothing where it finds nothing to do."""
+    """The interval while nothing is committed to the databases, for jobs that depend only on their rows.
+
+    It has an effect only if it exceeds `every_seconds`. The job must not write anything when it has nothing to do.
+    """
 
     def __post_init__(self) -> None:
         if self.every_seconds <= 0:
@@ -82,7 +90,7 @@ class PeriodicJob:
 
 
 class Registry:
-    """Task kinds by name."""
+    """The task kinds of a process, indexed by name."""
 
     def __init__(self, kinds: Iterable[TaskKind]) -> None:
         self._kinds: dict[str, TaskKind] = {}

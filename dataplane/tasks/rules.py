@@ -1,4 +1,4 @@
-"""When a task runs again after it failed, and how often the queue is asked. Pure: chance and time are handed in."""
+"""The rules for retrying failed tasks, renewing their leases and polling the queue."""
 
 from __future__ import annotations
 
@@ -7,15 +7,18 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Backoff:
-    """Waits between attempts: `first_seconds`, then `factor` times as long each time, at most `most_seconds`."""
+    """An exponential backoff that starts at `first_seconds`, grows by `factor` and is capped at `most_seconds`."""
 
     first_seconds: float = 1.0
     factor: float = 3.0
     most_seconds: float = 3600.0
 
     def delay_seconds(self, attempts: int, chance: float) -> float:
-        """The wait after the `attempts`-th attempt (from 1) failed. `chance` in [0, 1) takes up to a quarter off,
-        so that tasks that failed together do not come back together."""
+        """Return the delay after attempt number `attempts`, counted from 1, has failed.
+
+        The random value `chance` in [0, 1) shortens it by up to a quarter, so that tasks that failed together do not
+        retry together.
+        """
         if attempts < 1 or not 0 <= chance < 1:
             raise ValueError(f"attempts = {attempts}, chance = {chance}: at least 1 and within [0, 1) are meant")
         # The exponent is bounded so that a task that failed for years overflows nothing.
@@ -24,20 +27,23 @@ class Backoff:
 
 
 HOPELESS_ATTEMPTS = 10
-"""At most, at what no other try can mend."""
+"""The maximum number of attempts for a task whose error a retry cannot fix."""
 
 
 @dataclass(frozen=True, slots=True)
 class RetryPolicy:
-    """`max_attempts` None: the task is tried for ever, since giving up would lose what it owes."""
+    """The backoff and attempt limit of a task kind.
+
+    If `max_attempts` is None, the task is retried indefinitely, because giving up would lose required work.
+    """
 
     backoff: Backoff = Backoff()
     max_attempts: int | None = 10
 
     def after_failure(self, attempts: int, chance: float, *, hopeless: bool = False) -> float | None:
-        """Seconds until the next attempt, or None: the task is dead, a person must look.
+        """Return the seconds until the next attempt, or None if the task is dead and needs an operator.
 
-        `hopeless`: it failed by a mistake of ours or in its payload, which waiting does not mend.
+        `hopeless` means that the cause is a bug or an invalid payload, which waiting does not fix.
         """
         if self.max_attempts is not None and attempts >= self.max_attempts:
             return None
@@ -48,31 +54,34 @@ class RetryPolicy:
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """How long a worker may believe that a task is its own. The row decides, by the database's clock; this is the
-    cautious side of it: counted by the worker's monotonic clock, from before it asked, with a margin at the end."""
+    """A worker's conservative view of its lease on a task.
+
+    The database's clock is authoritative. The worker counts on its monotonic clock from before it sent the request, and
+    stops a margin before expiry.
+    """
 
     asked_at: float
     lease_seconds: float
 
     @property
     def renew_at(self) -> float:
-        """Two more tries fit before it is over."""
+        """The time of the first renewal attempt. Two more attempts fit in before the lease expires."""
         return self.asked_at + self.lease_seconds / 3
 
     @property
     def stop_at(self) -> float:
-        """From here on somebody else may begin: the work must have stopped."""
+        """The time by which work must have stopped, because another worker may soon claim the task."""
         return self.asked_at + self.lease_seconds * 0.9
 
     def next_look(self, now: float) -> float:
-        """When to renew: as planned, or soon after a try that failed; never after `stop_at`."""
+        """Return the time of the next renewal: as planned or soon after a failed one, and never after `stop_at`."""
         planned = self.renew_at if now < self.renew_at else now + self.lease_seconds / 10
         return min(planned, self.stop_at)
 
 
 @dataclass(slots=True)
 class Pacing:
-    """How long to wait before asking the queue again: not at all while it gives, longer the longer it is empty."""
+    """The polling interval of a queue. It is zero while tasks are found, and grows while the queue is empty."""
 
     shortest_seconds: float = 0.1
     longest_seconds: float = 1.0
@@ -84,7 +93,7 @@ class Pacing:
         return self._wait_seconds >= self.longest_seconds
 
     def after(self, claimed: int) -> float:
-        """The wait after an answer of `claimed` tasks."""
+        """Return the time to wait after a poll that claimed `claimed` tasks."""
         if claimed:
             self._wait_seconds = 0.0
         else:

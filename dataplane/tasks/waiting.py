@@ -1,4 +1,4 @@
-"""Waiting in loops that an event ends, and ending what runs in them. Must not know: jobs, tasks."""
+"""asyncio helpers for waiting in loops that have a stop event, and for cancelling their tasks."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ async def first_of(
     timeout_seconds: float | None,
     wake: asyncio.Event | None = None,
 ) -> None:
-    """Waits for `stop`, for `wake`, for one of `running` to end, or for the timeout."""
+    """Wait until `stop` or `wake` is set, one of `running` finishes, or the timeout expires."""
     events = [asyncio.ensure_future(event.wait()) for event in (stop, wake) if event is not None]
     try:
         await asyncio.wait({*events, *running}, timeout=timeout_seconds, return_when=asyncio.FIRST_COMPLETED)
@@ -29,7 +29,7 @@ async def first_of(
 
 
 async def end(*tasks: asyncio.Future[Any]) -> None:
-    """They have really ended when it returns: nothing is written by them any more."""
+    """Cancel the tasks and wait until they have finished, so that they can write nothing afterwards."""
     for task in tasks:
         task.cancel()
     await asyncio.gather(*tasks, return_exceptions=True)

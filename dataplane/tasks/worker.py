@@ -1,8 +1,8 @@
-"""The loop that works tasks off: claims what is due, renews it while it runs, completes it or fails it.
+"""The worker loop, which claims due tasks, renews their leases while they run and records their results.
 
-One loop per kind, so that a slow kind never starves another. Kinds that have been idle for a while share one query,
-which wakes those that have tasks. A task whose worker dies, or no longer reaches the queue, is claimed by another one:
-that is why every kind is idempotent. Must not know: single kinds, tables.
+Each kind has its own loop, so that a slow kind cannot starve another. Idle kinds share one polling query, which wakes
+those that have tasks. If a worker dies or cannot reach the queue, another one claims its tasks, so every kind must be
+idempotent.
 """
 
 from __future__ import annotations
@@ -39,11 +39,11 @@ GIVE_BACK_SECONDS = 2.0
 MAX_ERROR_CHARACTERS = 2000
 
 HOPELESS = (ArithmeticError, AssertionError, AttributeError, LookupError, TypeError, ValueError)
-"""What a mistake of ours raises, or a payload that nobody understands: no store comes back to mend it."""
+"""The exceptions that indicate a bug or an invalid payload, as opposed to a temporary outage."""
 
 
 class TaskWorker:
-    """Works off the kinds of a registry until it is told to stop."""
+    """Runs the tasks of all kinds in a registry until it is stopped."""
 
     def __init__(
         self,
@@ -55,7 +55,7 @@ class TaskWorker:
         pacing: Callable[[], Pacing] = Pacing,
         changes: Changes | None = None,
     ) -> None:
-        """`changes` of the database that the queue lies in: an empty one is not read again while there are none."""
+        """Create the worker. `changes` tracks the queue's database, so that an empty queue is rarely polled."""
         self._queue = queue
         self._registry = registry
         self._clock = clock
@@ -65,7 +65,10 @@ class TaskWorker:
         self._wakes = {kind.name: asyncio.Event() for kind in registry}
 
     async def run(self, stop: asyncio.Event) -> None:
-        """Returns after `stop` is set and what was begun has ended, or was given back after a grace."""
+        """Run tasks until `stop` is set.
+
+        Running tasks then get a grace period and are returned to the queue after it.
+        """
         async with asyncio.TaskGroup() as group:
             group.create_task(self._measure(stop))
             group.create_task(self._wake_kinds(stop))
@@ -101,7 +104,7 @@ class TaskWorker:
             await asyncio.gather(*running, return_exceptions=True)
 
     async def _wake_kinds(self, stop: asyncio.Event) -> None:
-        """Wakes the idle kinds of which there are tasks."""
+        """Poll the queue and wake the idle kinds that have tasks."""
         while not stop.is_set():
             wait_seconds = self._pacing().longest_seconds
             seen, is_empty = self._changes.count, False
@@ -119,7 +122,7 @@ class TaskWorker:
                 await rest(stop, self._changes, seen, UNCHANGED_REST_SECONDS)
 
     async def _claim(self, kind: TaskKind, limit: int) -> Sequence[ClaimedTask] | None:
-        """None where the queue does not answer."""
+        """Claim up to `limit` tasks of a kind. Return None if the queue is unavailable."""
         try:
             return await self._queue.claim(kind.name, limit, kind.lease_seconds, kind.settle_seconds, kind.total)
         except Exception as error:
@@ -138,7 +141,7 @@ class TaskWorker:
         metrics.TASK_SECONDS.labels(kind.name).observe(self._clock.monotonic() - began)
 
     async def _run(self, kind: TaskKind, task: ClaimedTask, hold: Hold) -> str:
-        """Runs it for as long as it is ours. How it ended, as the metric says it."""
+        """Run a task while its lease is held, record the result and return the outcome label for the metrics."""
         most = kind.retry.max_attempts
         if most is not None and task.tries > most:
             # The last attempt left no result: the task may be what crashes its workers.
@@ -174,7 +177,7 @@ class TaskWorker:
         return "done" if await self._queue.complete(task) else "lost"
 
     async def _keep(self, kind: TaskKind, task: ClaimedTask, hold: Hold) -> None:
-        """Renews the task until it is lost, then returns."""
+        """Renew a task's lease repeatedly, and return when it is lost."""
         while (now := self._clock.monotonic()) < hold.stop_at:
             await asyncio.sleep(hold.next_look(now) - now)
             asked_at = self._clock.monotonic()
@@ -219,7 +222,7 @@ class TaskWorker:
         return "dead" if retry_seconds is None else "failed"
 
     async def _give_back(self, kind: TaskKind, task: ClaimedTask) -> None:
-        """Without it the task would wait for the end of its lease."""
+        """Return a task to the queue, so that it does not have to wait for its lease to expire."""
         try:
             async with asyncio.timeout(GIVE_BACK_SECONDS):
                 await self._queue.give_back(task)
@@ -258,7 +261,7 @@ async def run_tasks(
     stop: asyncio.Event,
     changes: Changes | None = None,
 ) -> None:
-    """Everything a process does in the background, until `stop` is set. Without `changes` nothing ever rests."""
+    """Run the task worker and all periodic jobs until `stop` is set. Without `changes`, they never slow down."""
     changes = changes or Changes()
     async with asyncio.TaskGroup() as group:
         group.create_task(TaskWorker(queue, registry, changes=changes).run(stop))
