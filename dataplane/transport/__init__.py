@@ -1,1 +1,1 @@
-"""Transport: how shard operations reach the stores that hold them. Knows no metadata and no coding."""
+"""The transport that carries shard operations to local and remote stores."""

@@ -1,7 +1,4 @@
-"""How long a drive or a node usually takes to answer, by its last answers, as those who wait for them see it.
-
-Must not know: what was asked.
-"""
+"""Estimates the latency of a drive or node from its recent responses, as the callers observe them."""
 
 from __future__ import annotations
 
@@ -10,16 +7,15 @@ from contextlib import contextmanager
 from time import monotonic
 
 FORGET_SECONDS = 5.0
-"""Who was not asked for so long may have become better."""
+"""The idle time after which the estimate is reset, because the drive or node may have recovered."""
 _SHARE = 1 / 8
-"""Of one answer. What answers late once is not slow yet."""
+"""The weight of one response in the moving average, so that one late response does not count as slowness."""
 _GIVEN_UP_TIMES = 2
-"""An answer that was not waited for to its end would have taken longer than that: twice as long, for want of a better
-guess."""
+"""The factor applied to an abandoned wait, as a rough guess at how long the response would have taken."""
 
 
 class AnswerTimes:
-    """`clock` gives seconds."""
+    """An exponential moving average of response times. `clock` returns seconds."""
 
     __slots__ = ("_clock", "_last", "_usual")
 
@@ -30,12 +26,12 @@ class AnswerTimes:
 
     @property
     def usual_seconds(self) -> float:
-        """0 where nothing is known."""
+        """The estimated response time, or 0 if there are no recent samples."""
         return self._usual if self._clock() - self._last < FORGET_SECONDS else 0.0
 
     @contextmanager
     def waiting(self) -> Iterator[None]:
-        """For one answer."""
+        """Measure the wait for one response and add it to the average."""
         began, times = self._clock(), _GIVEN_UP_TIMES
         try:
             yield

@@ -1,12 +1,11 @@
-"""The shapes of shard transport: what the engine asks of the stores, wherever they are.
+"""The interfaces through which the engine accesses shards on local and remote stores.
 
-A transport bundles: shards of one blob that lie behind the same thing that can be slow or broken (a drive, a
-peer) form one group, and one call does the same step for all of them. Every call answers per shard: one that
-failed never hides another. Failures are values here, not exceptions, because a failed shard is normal.
+A transport groups the shards of a blob that share a drive or a peer, and one call performs the same step for the whole
+group. Results are per shard, so one failure never hides another shard's outcome. Failures are returned as values
+instead of raised, because a failed shard is normal.
 
-`StoreFiles` and its parts are the synchronous side: one store directory, implemented by
-`dataplane.shards.files` (which stands above and is handed in), called in worker threads only.
-Must not know: what the bytes mean.
+`StoreFiles` and its related protocols are the blocking interface to one store directory, for use in worker threads.
+`dataplane.shards.files` implements them and is passed in from the layer above.
 """
 
 from __future__ import annotations
@@ -21,45 +20,45 @@ from dataplane.contracts import StoreRecord
 Buffer = bytes | bytearray | memoryview
 
 Extent = tuple[int, int]
-"""(offset, length) in a shard file, in bytes."""
+"""A range of a shard file, as (offset, length) in bytes."""
 
 ShardName = tuple[UUID, int, int]
-"""(blob id, shard index, store number)."""
+"""The address of a shard, as (blob id, shard index, store number)."""
 
 
 class ShardFailure(Exception):
-    """Why one shard could not be read or written. `str()` says what and where."""
+    """A shard could not be read or written. The message gives the cause and the location."""
 
 
 class ShardMissing(ShardFailure):
-    """The store is there, the shard is not."""
+    """The store is available, but the shard does not exist."""
 
 
 class ShardUnreadable(ShardFailure):
-    """The bytes are wrong or cut short, or the drive cannot read them."""
+    """The shard is corrupt or truncated, or the drive cannot read it."""
 
 
 class StoreFailed(ShardFailure):
-    """The store does not work: gone, read-only, I/O error, or it did not answer in time."""
+    """The store is missing or read-only, had an I/O error, or did not respond in time."""
 
 
 class StoreHasNoRoom(ShardFailure):
-    """The store is full, or would be."""
+    """The store has too little free space for the write."""
 
 
 @dataclass(frozen=True, slots=True)
 class StoreSpace:
     total_bytes: int
     free_bytes: int
-    """For shards."""
+    """The free space that is available for shards."""
     kept_bytes: int = 0
-    """Free as well, and not for shards."""
+    """The additional free space that is reserved and unavailable for shards."""
     device: int = 0
-    """Its file system, as this machine numbers them: stores on the same one share all of this. 0: not known."""
+    """The local device number of the file system, or 0 if unknown. Stores on one device share this space."""
 
 
 class StoreReadOnly(StoreFailed):
-    """The store is there and itself, and can be read; nothing can be written. `space` has no free bytes."""
+    """The store is present and readable, but cannot be written. `space` reports no free bytes."""
 
     def __init__(self, message: str, total_bytes: int, device: int = 0) -> None:
         super().__init__(message)
@@ -67,31 +66,31 @@ class StoreReadOnly(StoreFailed):
 
 
 def known_spaces(found: Mapping[int, StoreSpace | ShardFailure]) -> dict[int, StoreSpace]:
-    """Of the stores that are there: what cannot be written is there all the same, and its shards are read."""
+    """Return the space of all stores that are present, including read-only ones, whose shards are still read."""
     spaces = {number: space for number, space in found.items() if isinstance(space, StoreSpace)}
     return spaces | {number: why.space for number, why in found.items() if isinstance(why, StoreReadOnly)}
 
 
 class PendingShard(Protocol):
-    """A shard being written under a temporary name. Not safe for two threads at once."""
+    """A shard that is being written under a temporary name. It is not thread-safe."""
 
     def append(self, buffers: Sequence[Buffer]) -> None: ...
 
     def publish(self, header: bytes, buffers: Sequence[Buffer] = ()) -> None:
-        """Appends the last buffers, writes the header, and makes all durable under the final name."""
+        """Append the last buffers, write the header and make the shard durable under its final name."""
         ...
 
     def discard(self) -> None:
-        """Removes what was written, published or not. Never raises."""
+        """Remove the shard, even if it was published. This never raises."""
         ...
 
     def abandon(self) -> None:
-        """Removes what is not published; a published shard stays. Never raises."""
+        """Remove the shard unless it was published. This never raises."""
         ...
 
 
 class OpenShard(Protocol):
-    """A shard open for reading; safe from several threads until closed."""
+    """A shard that is open for reading. It is thread-safe until it is closed."""
 
     def read(self, extents: Sequence[Extent]) -> list[bytes]: ...
 
@@ -101,18 +100,21 @@ class OpenShard(Protocol):
 PublishTogether = Callable[
     [Mapping[int, PendingShard], Mapping[int, bytes], Mapping[int, Sequence[Buffer]]], dict[int, ShardFailure] | None
 ]
-"""`publish` for shards of one drive that have no bytes yet (by index: shards, headers, buffers); returns what failed.
-None where that cannot be done: nothing was written."""
+"""A function that writes and publishes several still empty shards of one drive in a single call.
+
+It takes the shards, headers and buffers by index, and returns the failures. If it cannot be used, it writes nothing and
+returns None.
+"""
 
 
 class StoreFiles(Protocol):
-    """One store directory of this node. Every call may block; every failure is a `ShardFailure`."""
+    """One store directory of this node. Its methods may block, and report every failure as a `ShardFailure`."""
 
     @property
     def number(self) -> int: ...
 
     def device(self) -> int:
-        """What tells drives apart: stores of one device share their threads."""
+        """Return the device number that identifies the drive. Stores on one device share their threads."""
         ...
 
     def space(self) -> StoreSpace: ...
@@ -120,40 +122,44 @@ class StoreFiles(Protocol):
     def create(
         self, blob_id: UUID, index: int, expected_bytes: int, *, replacing: bool = False, whole: bool = False
     ) -> PendingShard:
-        """`replacing`: discarding the new shard leaves what has its name. `whole`: all of it comes with `publish`."""
+        """Start writing a shard.
+
+        With `replacing`, discarding it leaves the file at the final name in place. `whole` means that all data will be
+        passed to `publish`.
+        """
         ...
 
     def together(self) -> PublishTogether | None:
-        """What publishes shards of this and other stores of its drive by one call, where that is at hand."""
+        """Return the function that publishes shards of all stores on this drive in one call, or None if unavailable."""
         ...
 
     def open(self, blob_id: UUID, index: int) -> OpenShard:
-        """`ShardMissing` is only raised where the store itself is there."""
+        """Open a shard for reading. `ShardMissing` is raised only if the store itself is present."""
         ...
 
     def path_of(self, blob_id: UUID, index: int) -> str:
-        """Of a shard's file, whether it is there or not. Never blocks."""
+        """Return the path of a shard's file, whether or not it exists. This never blocks."""
         ...
 
     def cached(self, blob_id: UUID, index: int, extents: Sequence[Extent]) -> bytes | None:
-        """What a shard has there, joined, if all of it is in memory. Never blocks and never raises."""
+        """Return the joined extents of a shard if all are in the page cache, or None. This never blocks or raises."""
         ...
 
     def length(self, blob_id: UUID, index: int) -> int:
-        """Of a shard's file, in bytes. `ShardMissing` is only raised where the store itself is there."""
+        """Return the size of a shard's file in bytes. `ShardMissing` is raised only if the store itself is present."""
         ...
 
     def delete(self, blob_id: UUID, index: int) -> bool:
-        """Removes a shard and makes that durable; False where there was none."""
+        """Durably delete a shard. Return False if it did not exist."""
         ...
 
 
 Failures = Mapping[int, ShardFailure]
-"""By shard index."""
+"""The failures of an operation, by shard index."""
 
 
 class WriteGroup(Protocol):
-    """Shards of one blob being written behind one transport."""
+    """The shards of one blob that are being written to the same drive or peer."""
 
     @property
     def indexes(self) -> Sequence[int]: ...
@@ -161,40 +167,40 @@ class WriteGroup(Protocol):
     async def append(
         self, frames: Mapping[int, Sequence[Buffer]], headers: Mapping[int, bytes] | None = None
     ) -> Failures:
-        """Appends one frame to each shard; with `headers` it was the last one and the shards are published.
+        """Append one frame to each shard and return the failures. With `headers`, also publish the shards.
 
-        A shard that failed once is discarded and takes no more; its further frames are ignored.
+        A shard that has failed is discarded, and its later frames are ignored.
         """
         ...
 
     async def discard(self) -> None:
-        """Removes every shard of the group, also published ones. Idempotent; survives cancellation."""
+        """Remove all shards of the group, including published ones. This is idempotent and survives cancellation."""
         ...
 
 
 Found = Sequence[bytes | memoryview] | ShardFailure
-"""Of a shard that was read: what each extent holds."""
+"""The result of reading a shard: the data of each extent, or a failure."""
 
 
 class ReadGroup(Protocol):
-    """Shards of one blob behind one transport, opened at the first read."""
+    """The shards of one blob on the same drive or peer. They are opened on the first read."""
 
     @property
     def indexes(self) -> Sequence[int]: ...
 
     @property
     def near(self) -> bool:
-        """On a drive of this node: it costs less than any other."""
+        """Whether the shards are on a local drive, which makes them the cheapest to read."""
         ...
 
     @property
     def suspect(self) -> bool:
-        """What it goes through has not answered for a while: others are asked first."""
+        """Whether the drive or peer has been unresponsive recently, so that other groups should be tried first."""
         ...
 
     @property
     def usual_seconds(self) -> float:
-        """How long its answers take lately; 0 where that is not known."""
+        """The recent response time of the drive or peer, or 0 if it is unknown."""
         ...
 
     async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, Found]: ...
@@ -203,27 +209,35 @@ class ReadGroup(Protocol):
 
 
 class ShardTransport(Protocol):
-    """Reaches a set of stores by their numbers."""
+    """Reads, writes and deletes shards on a set of stores, which are addressed by number."""
 
     async def writable(self, needed_bytes: int, *, fresh: bool = False) -> list[StoreRecord]:
-        """The stores that live and have room for a shard of `needed_bytes`, as known a moment ago; `fresh`: as they are
-        now."""
+        """Return the available stores that have space for a shard of `needed_bytes`.
+
+        The result may be briefly cached unless `fresh` is set.
+        """
         ...
 
     def write_groups(
         self, blob_id: UUID, stores: Mapping[int, int], expected_bytes: int, *, replacing: bool = False
     ) -> list[WriteGroup]:
-        """Begins shards (index -> store number), bundled. `replacing`: discarding them leaves what has their names."""
+        """Start writing the shards `stores` (index -> store number), grouped by drive or peer.
+
+        With `replacing`, discarding them leaves the files at their final names in place.
+        """
         ...
 
     def read_groups(self, blob_id: UUID, stores: Mapping[int, int]) -> list[ReadGroup]:
-        """Bundles shards (index -> store number), the cheapest to read first. Unknown stores fail when read."""
+        """Group the shards `stores` (index -> store number), cheapest first. Unknown stores fail when they are read."""
         ...
 
     async def lengths(self, names: Sequence[ShardName]) -> list[int | ShardFailure]:
-        """The length of each shard's file, in order; a store that is away is told from a shard that is missing."""
+        """Return the size of each shard's file, or its failure, in order.
+
+        The failure distinguishes a missing shard from an unavailable store.
+        """
         ...
 
     async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> Failures:
-        """Deletes shards; those not there count as deleted."""
+        """Delete shards and return the failures. Shards that do not exist count as deleted."""
         ...

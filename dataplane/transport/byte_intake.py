@@ -1,7 +1,4 @@
-"""Bytes from a socket, received where they are wanted: large pieces go into a buffer of their own without a copy. Pure.
-
-Must not know: sockets, what the bytes mean.
-"""
+"""A socket receive buffer that receives large payloads directly into their own buffer, without copying."""
 
 from __future__ import annotations
 
@@ -11,16 +8,20 @@ from collections.abc import Callable
 from dataplane.transport.base import Buffer
 
 READ_AHEAD_BYTES = 8 << 10
-"""Received before anything is wanted: a request for shards with its head, many times over."""
+"""The size of the read-ahead buffer, which holds many shard requests with their headers."""
 
 _blank: Callable[[None, int], bytearray] = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_char_p, ctypes.c_ssize_t)(
     ("PyByteArray_FromStringAndSize", ctypes.pythonapi)
 )
-"""Not filled with zeros, which takes a third of the time that it takes to receive as much."""
+"""An allocator of uninitialized bytearrays. Zeroing takes a third as long as receiving the same amount."""
 
 
 class ByteIntake:
-    """`want` a number of bytes, receive into `free` and say so with `add`; `take` them once they are `complete`."""
+    """A receive buffer for reads of an exact length.
+
+    Call `want` with a byte count, receive into `free` and report the count to `add`. Call `take` once `complete` is
+    true.
+    """
 
     __slots__ = ("_ahead", "_end", "_filled", "_large", "_start", "_view", "_wanted")
 
@@ -28,19 +29,19 @@ class ByteIntake:
         self._ahead = bytearray(READ_AHEAD_BYTES)
         self._view = memoryview(self._ahead)
         self._start = self._end = 0
-        """What was received ahead and not taken yet."""
+        """The bounds of the data in the read-ahead buffer that has not been taken yet."""
         self._large: bytearray | None = None
         self._filled = 0
-        """Of `_large`."""
+        """The number of bytes received into `_large`."""
         self._wanted = 0
 
     @property
     def complete(self) -> bool:
-        """Whether everything wanted is there."""
+        """Whether all requested bytes have been received."""
         return (self._end - self._start if self._large is None else self._filled) >= self._wanted
 
     def want(self, count: int) -> bool:
-        """The next `count` bytes, after the last were taken; whether they are there already."""
+        """Request the next `count` bytes and return whether they are already buffered. Take the previous ones first."""
         self._wanted = count
         there = self._end - self._start
         if count <= there:
@@ -56,20 +57,20 @@ class ByteIntake:
         return False
 
     def free(self) -> memoryview:
-        """Where the next bytes belong. Empty while as much is there as may come before it is wanted."""
+        """Return the buffer to receive into next. It is empty while the read-ahead buffer is full."""
         if self._large is not None and self._filled < self._wanted:
             return memoryview(self._large)[self._filled :]
         return self._view[self._end :]
 
     def add(self, count: int) -> None:
-        """So many bytes are in what `free` returned last."""
+        """Record that `count` bytes were received into the buffer that `free` last returned."""
         if self._large is not None and self._filled < self._wanted:
             self._filled += count
         else:
             self._end += count
 
     def take(self) -> Buffer:
-        """What was wanted, once it is complete."""
+        """Remove and return the requested bytes, which must be complete."""
         if self._large is not None:
             found, self._large = self._large, None
             return found

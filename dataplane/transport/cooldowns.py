@@ -1,7 +1,4 @@
-"""What failed a moment ago is left alone for a while, longer each time, and then tried again. Pure: told the time.
-
-Must not know: what the names stand for.
-"""
+"""Tracks recently failed resources, so that they are avoided for an exponentially growing period."""
 
 from __future__ import annotations
 
@@ -9,18 +6,18 @@ from collections.abc import Hashable
 
 FIRST_SECONDS = 1.0
 MOST_SECONDS = 30.0
-"""Something that works again is used again after this at the latest."""
+"""The maximum cooldown, which bounds how long a recovered resource stays unused."""
 
 
 class Cooldowns:
-    """Holds only names that failed and did not work since; whoever names them bounds them."""
+    """The cooldowns of the names that have failed and not succeeded since. The caller must bound their number."""
 
     def __init__(self) -> None:
         self._failed: dict[Hashable, tuple[float, float]] = {}
-        """Until when it is left alone, and for how long that was."""
+        """The end time and the duration of each name's last cooldown."""
 
     def fail(self, name: Hashable, now: float) -> None:
-        """Several failures of one moment count once."""
+        """Start a cooldown that is twice as long as the last one. Failures during a cooldown are ignored."""
         until, lasted = self._failed.get(name, (now, 0.0))
         if until <= now:
             lasting = min(MOST_SECONDS, max(FIRST_SECONDS, 2 * lasted))

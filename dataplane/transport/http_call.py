@@ -1,6 +1,6 @@
-"""`HttpCall`: one request to a server outside of the cluster, whose URL an operator or a tenant's manager has named.
+"""Sends an HTTP request to an external server whose URL an operator or a tenant's manager has configured.
 
-Redirects are not followed: only they decide where requests go.
+Redirects are not followed, so that requests go only to the configured URL.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from dataplane.transport.outbound import make_connection
 
 
 class Unreached(Exception):
-    """The message says which host, and why: never the whole URL, which may hold a secret."""
+    """The server could not be reached. The message names the host but not the URL, which may contain a secret."""
 
 
 class Answer(NamedTuple):
@@ -29,7 +29,7 @@ class Answer(NamedTuple):
 
 
 class HttpCall:
-    """`most_bytes` of the answer are read. To be sent once."""
+    """A single-use HTTP request that reads at most `most_bytes` of the response body."""
 
     def __init__(
         self,
@@ -51,7 +51,7 @@ class HttpCall:
         self._connection: http.client.HTTPConnection | None = None
 
     async def send(self, threads: Executor) -> Answer:
-        """Raises `Unreached`."""
+        """Send the request in a thread and return the response. Raises `Unreached` on a network error or timeout."""
         try:
             self._connection = make_connection(self._url, _tls(), self._timeout_seconds)
             async with asyncio.timeout(self._timeout_seconds):
@@ -72,7 +72,7 @@ class HttpCall:
             connection.close()
 
     def _abort(self) -> None:
-        """From another thread: a timeout of http.client is one of each read only."""
+        """Shut down the socket to interrupt the sending thread, since http.client's timeout applies only per read."""
         connected = None if self._connection is None else self._connection.sock
         if connected is not None:
             with suppress(OSError):
@@ -81,5 +81,5 @@ class HttpCall:
 
 @cache
 def _tls() -> ssl.SSLContext:
-    """Reading the machine's certificates takes milliseconds."""
+    """Return the shared TLS context. It is cached because loading the system's certificates takes milliseconds."""
     return ssl.create_default_context()

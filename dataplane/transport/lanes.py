@@ -1,8 +1,7 @@
-"""Lanes: the worker threads of one drive. What blocks on a drive blocks its lane, never the loop or another drive.
+"""Runs blocking I/O in per-drive thread pools, called lanes, so that one drive cannot block the loop or another.
 
-A lane takes a bounded number of jobs, and a caller waits for a bounded time: a drive that hangs turns into
-failures. A job that was begun runs to its end, whatever became of its caller.
-Must not know: what the jobs do.
+A lane accepts a bounded number of jobs, and callers wait for a bounded time, so a hanging drive results in failures. A
+job that has started runs to completion, even if its caller is cancelled.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ WRITES_HANG_AFTER_SECONDS = 10.0
 
 
 class Lane:
-    """Two pools, so that a read does not queue behind the syncs of writers."""
+    """The worker threads of one drive. Reads have their own pool, so that they do not queue behind fsyncs."""
 
     def __init__(
         self, name: str, *, read_threads: int, write_threads: int, max_waiting_jobs: int, timeout_seconds: float
@@ -34,36 +33,36 @@ class Lane:
         self._read = ThreadPoolExecutor(read_threads, thread_name_prefix=f"{name}-read")
         self._write = ThreadPoolExecutor(write_threads, thread_name_prefix=f"{name}-write")
         self._helpers = ThreadPoolExecutor(write_threads, thread_name_prefix=f"{name}-sync")
-        """For parts of jobs, which wait for no others: a job must not wait for a thread that a job like it holds."""
+        """The pool for subtasks of write jobs. It is separate so that jobs cannot deadlock on each other's threads."""
         self._timeout_seconds = timeout_seconds
         self._max_jobs = max_waiting_jobs
         self._jobs = 0
         self._jobs_lock = threading.Lock()
         self.reads = AnswerTimes()
         self._reading: dict[int, float] = {}
-        """When each reading thread that is at work began its job."""
+        """The start time of the running job of each busy read thread, by thread id."""
         self._writing: dict[int, float] = {}
         self._written_at = 0.0
 
     @property
     def hangs(self) -> bool:
-        """True while a read has been under way for longer than a drive that works takes."""
+        """Whether a read has been running for longer than it would on a healthy drive."""
         late = time.monotonic() - HANGS_AFTER_SECONDS
         return any(began < late for began in list(self._reading.values()))
 
     @property
     def writes_hang(self) -> bool:
-        """Whether writes have been under way for long and none has ended. Such a drive may still serve reads."""
+        """Whether writes have been running for a long time without any finishing. The drive may still serve reads."""
         late = time.monotonic() - WRITES_HANG_AFTER_SECONDS
         return self._written_at < late and any(began < late for began in list(self._writing.values()))
 
     @property
     def busy(self) -> bool:
-        """Whether any job was begun or waits."""
+        """Whether any job is running or queued."""
         return self._jobs > 0
 
     async def read(self, job: Callable[[], Result]) -> Result:
-        """Runs `job` in a thread. Raises `StoreFailed` where the lane is full or too slow."""
+        """Run `job` in a read thread. Raises `StoreFailed` if the queue is full or the job times out."""
         with self.reads.waiting():
             return await self._run(self._read, lambda: self._watched(job, self._reading))
 
@@ -86,8 +85,11 @@ class Lane:
             self._written_at = time.monotonic()
 
     def share(self, parts: Sequence[Callable[[], Result]]) -> list[Result]:
-        """Called by a job that waits for the drive several times: side by side while it is the only one, else in turn,
-        since a busy drive is no faster for it."""
+        """Run the blocking `parts` of a job from within that job, and return their results.
+
+        They run in parallel if it is the lane's only job. Otherwise they run in sequence, since a busy drive would be
+        no faster.
+        """
         if self._jobs > 1:
             return [part() for part in parts]
         others = [self._helpers.submit(part) for part in parts[1:]]
@@ -98,15 +100,15 @@ class Lane:
         return first + [other.result() for other in others]
 
     def later(self, job: Callable[[], object]) -> None:
-        """Runs a short clean-up job some time, in a writing thread, past the bound: it frees what others hold.
+        """Queue a short cleanup job on a write thread. It is exempt from the queue limit, because it frees resources.
 
-        A closed lane does not: what is left over expires from the spool.
+        A closed lane drops the job. Any leftover temporary files expire later.
         """
         with contextlib.suppress(RuntimeError):
             self._write.submit(job)
 
     def close(self) -> None:
-        """Waits for what was begun."""
+        """Wait for the submitted jobs and stop the threads."""
         self._read.shutdown(wait=True)
         self._write.shutdown(wait=True)
         self._helpers.shutdown(wait=True)

@@ -1,8 +1,7 @@
-"""Shard transport to the stores of this node: their files, through one lane of threads per drive.
+"""The shard transport for this node's own stores, with one lane of threads per drive.
 
-All shards of a blob that lie on one drive are one group and take one thread hop per step; small ones written to an idle
-drive are a group each. Stores of the same device share a lane; a drive that hangs holds up its own lane only.
-Must not know: what the bytes mean.
+All shards of a blob on one drive form a group and need one thread handoff per step. Small shards written to an idle
+drive each form their own group. Stores on the same device share a lane, so a hanging drive blocks only its own lane.
 """
 
 from __future__ import annotations
@@ -42,25 +41,25 @@ from dataplane.transport.probes import Look, StoreProbes
 Result = TypeVar("Result")
 
 SIDE_BY_SIDE_BYTES = 1 << 20
-"""Of a shard."""
+"""The maximum size of shards that are written in parallel to one idle drive."""
 CACHED_BYTES = 2 << 20
-"""Copied on the event loop at most: half a millisecond."""
+"""The maximum number of bytes copied from the page cache on the event loop, which takes half a millisecond."""
 
 
 @dataclass(frozen=True, slots=True)
 class LocalLimits:
-    """Bounds of the local transport. Threads are per drive."""
+    """The limits of the local transport. Thread counts are per drive."""
 
     read_threads: int = 4
     write_threads: int = 8
-    """More than the reading ones: a writer waits for the drive's sync most of its time."""
+    """The number of write threads. It exceeds that of read threads, because writers mostly wait for fsync."""
     max_waiting_jobs: int = 1024
     timeout_seconds: float = 30.0
-    """After this a drive counts as failed for the operation."""
+    """The time after which an operation on a drive counts as failed."""
     probe_seconds: float = 1.0
-    """How long it is believed that a store lives and has room."""
+    """The time for which a store's health and free space are cached."""
     probe_wait_seconds: float = 2.0
-    """How long a store may take to say so; a drive that hangs holds up the writers this once."""
+    """The timeout of a store probe. A hanging drive delays writers by this much only once."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,12 +68,12 @@ class NearShards:
 
     paths: tuple[bytes, ...]
     lane: Lane
-    """Of the first one."""
+    """The lane of the first shard's drive."""
     one_drive: bool
 
 
 class LocalTransport:
-    """The stores of this node. Close it to end its threads."""
+    """Accesses shards on this node's stores. Close it to stop its threads."""
 
     def __init__(
         self,
@@ -102,7 +101,7 @@ class LocalTransport:
 
     @property
     def numbers(self) -> Collection[int]:
-        """Of the stores, whether they work or not."""
+        """The numbers of all local stores, including failed ones."""
         return self._files.keys()
 
     def _new_lane(self, number: int) -> Lane:
@@ -115,7 +114,7 @@ class LocalTransport:
         )
 
     def close(self) -> None:
-        """Ends the threads after what they have begun; blocks until then."""
+        """Stop the threads, blocking until their submitted jobs have finished."""
         self._probes.close()
         for lane in set(self._lanes.values()):
             lane.close()
@@ -138,7 +137,7 @@ class LocalTransport:
         return [record for record in working if not self._lanes[record.number].writes_hang] or working
 
     def obey(self, conditions: Mapping[int, StoreCondition]) -> None:
-        """What the control plane says of the stores, from now on. Nothing is waited for from a removed one."""
+        """Apply the store states from the control plane. Failed deletes on removed stores are then ignored."""
         self._records = {
             number: replace(
                 record,
@@ -155,11 +154,11 @@ class LocalTransport:
         }
 
     async def spaces(self) -> Mapping[int, StoreSpace | ShardFailure]:
-        """The space of each store, or why it does not work; at most `probe_seconds` old."""
+        """Return each store's space or failure, cached for at most `probe_seconds`."""
         return await self._probes.spaces()
 
     def known_spaces(self) -> Mapping[int, StoreSpace | ShardFailure]:
-        """The same at once, as it was found last; nothing of a store that was never looked at."""
+        """Return the last known result of `spaces` without waiting. Stores that were never probed are omitted."""
         return self._probes.known()
 
     def write_groups(
@@ -186,7 +185,7 @@ class LocalTransport:
         ]
 
     def near_shards(self, blob_id: UUID, stores: Sequence[int]) -> NearShards | None:
-        """The files of the shards 0, 1, ... in these stores; None unless all are on responsive drives of this node."""
+        """Return the files of shards 0, 1, ... on `stores`, or None unless all are on responsive local drives."""
         if any(number not in self._files for number in stores):
             return None
         lanes = {self._lanes[number] for number in stores}
@@ -196,7 +195,10 @@ class LocalTransport:
         return NearShards(paths, self._lanes[stores[0]], len(lanes) == 1)
 
     def cached(self, blob_id: UUID, stores: Mapping[int, int], extents: Sequence[Extent]) -> dict[int, bytes] | None:
-        """What shards (index -> store number) have there, joined; None unless all of it is in memory. Never waits."""
+        """Return the joined extents of each shard in `stores` (index -> store number) without blocking.
+
+        Return None unless all are in the page cache and fit in `CACHED_BYTES`.
+        """
         if len(stores) * sum(length for _, length in extents) > CACHED_BYTES:
             return None
         found: dict[int, bytes] = {}
@@ -269,8 +271,10 @@ def _devices(stores: Mapping[int, StoreFiles], wait_seconds: float) -> dict[int,
 
 
 def _side_by_side(lane: Lane, expected_bytes: int) -> bool:
-    """Whether small shards for one drive take a thread each, and so wait for its syncs together and not in turn. A busy
-    drive is no faster for it, and larger shards spend their time elsewhere."""
+    """Return whether the shards for one drive should each get a thread, so that their fsyncs overlap.
+
+    This helps only for small shards on an idle drive.
+    """
     return expected_bytes <= SIDE_BY_SIDE_BYTES and not lane.busy
 
 
@@ -287,7 +291,7 @@ Item = TypeVar("Item")
 def _each(
     items: Mapping[int, Item], call: Callable[[int, Item], Result]
 ) -> tuple[dict[int, Result], dict[int, ShardFailure]]:
-    """Calls for each item; what failed for one does not keep the others from being tried."""
+    """Apply `call` to every item, even after failures, and return the results and the failures by index."""
     results: dict[int, Result] = {}
     failures: dict[int, ShardFailure] = {}
     for index, item in items.items():
@@ -299,7 +303,7 @@ def _each(
 
 
 class _LocalWriteGroup:
-    """Shards of one blob on one drive. The lock keeps its jobs apart, also from a late discard."""
+    """Writes the shards of one blob on one drive. A lock serializes its jobs, including a late discard."""
 
     def __init__(
         self,
@@ -363,7 +367,10 @@ class _LocalWriteGroup:
     def _publish(
         self, headers: Mapping[int, bytes], frames: Mapping[int, Sequence[Buffer]], *, whole: bool
     ) -> dict[int, ShardFailure]:
-        """Each shard waits for the drive to sync it: of a large body longer than for all the rest."""
+        """Publish the pending shards and return the failures.
+
+        Their fsyncs overlap if possible, because for a large body they take longer than everything else.
+        """
         assert self._pending is not None
         if whole and (together := next(iter(self._stores.values())).together()) is not None:
             found = together(self._pending, headers, frames)
@@ -396,7 +403,7 @@ def _publish(
 
 
 class _LocalReadGroup:
-    """Shards of one blob on one drive, each opened when first read. Reads may run side by side."""
+    """Reads the shards of one blob on one drive, opening each on first use. Reads may run concurrently."""
 
     def __init__(self, lane: Lane, blob_id: UUID, stores: Mapping[int, StoreFiles]) -> None:
         self._lane = lane
@@ -431,7 +438,7 @@ class _LocalReadGroup:
             return dict.fromkeys(indexes, failure)
 
     def close(self) -> None:
-        """Closes at once, or when the last running read is done."""
+        """Close the files now, or when the last running read finishes."""
         with self._lock:
             self._closed = True
         self._close_if_idle()

@@ -1,6 +1,6 @@
-"""Sealed messages over a connection that began with HTTP and was upgraded: the base of both of its ends.
+"""The base class for both ends of a peer connection that was upgraded from HTTP to authenticated messages.
 
-`peer_messages` says what a message is. Must not know: what is asked and answered.
+`peer_messages` defines the message format.
 """
 
 from __future__ import annotations
@@ -14,16 +14,19 @@ from dataplane.transport.byte_intake import ByteIntake
 from dataplane.transport.peer_messages import HEAD, Message, Seal, body_bytes
 
 PROTOCOL: Final = "anvil-shards/1"
-"""Named by the header `Upgrade` of a request: after the reply 101, messages follow in turns, the first answer first."""
+"""The protocol name in the `Upgrade` header.
+
+After the 101 response, the two sides alternate messages, starting with the response to the upgrade request.
+"""
 NONCE_HEADER: Final = "anvil-nonce"
-"""Of the reply. With it and the key of the request both ends make the key of all further messages."""
+"""The response header with the nonce from which, with the request's key, both ends derive the connection key."""
 WRITE_BUFFER_BYTES: Final = 256 << 10
 STALL_SECONDS: Final = 60.0
-"""Nothing of a message moved although it was the peer's turn to take it."""
+"""The time after which a connection is aborted if the peer accepts none of the data being sent."""
 
 
 class MessageWire(asyncio.BufferedProtocol):
-    """One end of a connection. All that can go wrong with it is a ConnectionError."""
+    """One end of a message connection. All transport failures are raised as ConnectionError."""
 
     def __init__(self, seal: Seal) -> None:
         self.seal = seal
@@ -36,7 +39,7 @@ class MessageWire(asyncio.BufferedProtocol):
         self._draining: asyncio.Future[None] | None = None
         self._full = False
         self.midway = False
-        """Whether a part of a message was taken: who gives up waiting before that can wait again."""
+        """Whether a message is partly consumed. If it is not, a cancelled `receive` can safely be repeated."""
 
     # -- used by its owner ---------------------------------------------------------------------------------------
 
@@ -46,11 +49,11 @@ class MessageWire(asyncio.BufferedProtocol):
 
     @property
     def waits(self) -> bool:
-        """For bytes of its peer."""
+        """Whether a read is waiting for data from the peer."""
         return self._reading is not None
 
     def start(self, transport: asyncio.Transport, received: bytes) -> None:
-        """Takes the connection from another protocol. `received`: what came for this one already."""
+        """Take over a transport from another protocol. `received` is the data that has already arrived for this one."""
         self.transport = transport
         # uvloop changes the way it reads only where reading begins.
         transport.pause_reading()
@@ -62,7 +65,10 @@ class MessageWire(asyncio.BufferedProtocol):
         self._resume()
 
     async def receive(self, hold: Callable[[int], Awaitable[None]] | None = None) -> Message:
-        """The next message. `hold`: is waited for before more than its head is received. Raises `BadMessage`."""
+        """Receive and verify the next message.
+
+        `hold` is awaited with the size of the body before that is received. Raises `BadMessage`.
+        """
         head = bytes(await self._exactly(HEAD.size))
         self.midway = True
         count = body_bytes(head)
@@ -73,13 +79,13 @@ class MessageWire(asyncio.BufferedProtocol):
         return message
 
     def say(self, buffers: Sequence[Buffer]) -> None:
-        """Sends a message as `seal` made it."""
+        """Send the buffers of a message that `seal` has produced."""
         if self.transport is None or self.transport.is_closing():
             raise ConnectionResetError("the connection has ended")
         self.transport.writelines(buffers)
 
     async def drained(self) -> None:
-        """Returns once most of what was said is on its way. Ends the connection where nothing of it moves."""
+        """Wait until the write buffer has mostly drained. Abort the connection if it makes no progress."""
         while self._full and self.transport is not None:
             unsent_bytes = self.transport.get_write_buffer_size()
             self._draining = self.loop.create_future()
@@ -89,12 +95,12 @@ class MessageWire(asyncio.BufferedProtocol):
                 raise ConnectionResetError("the peer takes no more")
 
     def expire(self) -> None:
-        """What is waited for has taken too long."""
+        """Fail the pending read with TimeoutError."""
         if self._reading is not None and not self._reading.done():
             self._reading.set_exception(TimeoutError())
 
     def close(self) -> None:
-        """After what was said."""
+        """Close the connection after the buffered data has been sent."""
         if self.transport is not None:
             self.transport.close()
 

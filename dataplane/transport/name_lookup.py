@@ -1,6 +1,6 @@
-"""Looks up the names of other nodes, and goes on with what it found before while no name server answers in time.
+"""Resolves the host names of other nodes, and falls back to the previous result if DNS fails or is slow.
 
-A resolver that asks a dead name server first takes 5 s for each look-up. Must not know: what the names are for.
+A resolver that tries a dead name server first takes 5 s for every lookup.
 """
 
 from __future__ import annotations
@@ -13,19 +13,19 @@ from concurrent.futures import ThreadPoolExecutor
 from aiohttp.abc import AbstractResolver, ResolveResult
 
 USUAL_SECONDS = 1.0
-"""After which what was found before will do; the look-up goes on, and its answer counts next time."""
+"""The time after which a cached result is used. The lookup continues and updates the cache."""
 MOST_SECONDS = 16.0
-"""Where nothing was found before: two name servers that are dead take 10 s."""
+"""The timeout if there is no cached result. Two dead name servers take 10 s."""
 MAX_NAMES = 4096
 
 MAX_LOOKUPS = 16
-"""At a time, in threads of their own: those that wait for a dead name server must not hold up other work."""
+"""The maximum number of concurrent lookups. They have their own threads, so that they cannot block other work."""
 
 _Key = tuple[str, int, socket.AddressFamily]
 
 
 class SystemResolver(AbstractResolver):
-    """As the machine looks names up."""
+    """A resolver that calls the system's `getaddrinfo` in a dedicated thread pool."""
 
     def __init__(self) -> None:
         self._threads = ThreadPoolExecutor(MAX_LOOKUPS, "name-lookup")
@@ -33,7 +33,7 @@ class SystemResolver(AbstractResolver):
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET
     ) -> list[ResolveResult]:
-        """Raises OSError, and UnicodeError where it is no name."""
+        """Resolve a host name. Raises OSError, or UnicodeError if the name is malformed."""
 
         def ask() -> list[tuple[int, int, str]]:
             found = socket.getaddrinfo(host, port, family, socket.SOCK_STREAM, 0, socket.AI_ADDRCONFIG)
@@ -53,7 +53,7 @@ class SystemResolver(AbstractResolver):
 
 
 class LastingResolver(AbstractResolver):
-    """For one aiohttp connector, made within its loop."""
+    """A resolver that falls back to cached results. Create one per aiohttp connector, on its event loop."""
 
     def __init__(self, resolver: AbstractResolver | None = None) -> None:
         self._resolver = resolver or SystemResolver()
@@ -63,7 +63,10 @@ class LastingResolver(AbstractResolver):
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET
     ) -> list[ResolveResult]:
-        """Raises OSError."""
+        """Resolve a host name, or return the cached result if that is slow or fails.
+
+        Raises OSError if there is none.
+        """
         key = (host, port, family)
         if (running := self._running.get(key)) is None:
             running = self._running[key] = asyncio.create_task(self._look_up(key))

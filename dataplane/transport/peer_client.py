@@ -1,8 +1,8 @@
-"""The shards of other nodes, written and read in groups: those of one blob on the stores of one peer.
+"""Reads and writes shards on other nodes, grouped by blob and peer.
 
-A small object is one request and one answer for each peer. A larger one is written in steps, each answered before the
-next (`peer_server` has the other side). Whatever goes wrong on the way is the failure of a store.
-Must not know: which nodes live, what the bytes mean.
+A small object takes one request and one response per peer. A larger one is written in steps, each of which is
+acknowledged before the next. `peer_server` implements the other side. Every transport error is reported as a store
+failure.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from dataplane.transport.peer_link import Conversation, Description, PeerFailed,
 from dataplane.transport.peer_messages import DELETE, HEAD, LENGTHS, READ, WRITE, Message, body_bytes, cut, heard
 
 MOST_NAMES = 5000
-"""Of shards in one message."""
+"""The maximum number of shard names in one message."""
 
 
 class PeerWriteGroup:
-    """Shards of one blob on the stores of one peer."""
+    """Writes the shards of one blob to the stores of one peer."""
 
     def __init__(
         self, link: PeerLink, blob_id: UUID, stores: Mapping[int, int], expected_bytes: int, *, replacing: bool
@@ -97,18 +97,18 @@ class PeerWriteGroup:
 
 
 class _WriteSteps:
-    """A write of several messages. Closing it before the last one leaves nothing at the peer."""
+    """A write that spans several messages. If it is closed before the last one, the peer discards the shards."""
 
     def __init__(self, link: PeerLink) -> None:
         self._link = link
         self._talk: Conversation | None = None
         self._request: Request | None = None
-        """Where the peer speaks only HTTP: one that stays open."""
+        """The open streaming request, if the peer supports only HTTP."""
         self._messages: asyncio.Queue[Sequence[Buffer] | None] = asyncio.Queue(2)
-        """For the request: at most one, and the end."""
+        """The queue that feeds the HTTP request body. It holds at most one message and the end marker."""
 
     async def exchange(self, description: Description, payload: Sequence[Buffer], *, last: bool) -> Message:
-        """Raises `PeerFailed`; nothing more can be said then."""
+        """Send one step and return the response. Raises `PeerFailed`, after which the write cannot continue."""
         try:
             async with self._link.patience(WRITE):
                 if self._talk is not None:
@@ -152,7 +152,7 @@ class _WriteSteps:
 
 
 class PeerReadGroup:
-    """Shards of one blob on the stores of one peer; each read is a request."""
+    """Reads the shards of one blob from the stores of one peer. Each read is a separate request."""
 
     def __init__(self, link: PeerLink, blob_id: UUID, stores: Mapping[int, int], *, doubted: bool) -> None:
         self._link = link
@@ -194,11 +194,11 @@ class PeerReadGroup:
             return dict.fromkeys(indexes, failure)
 
     def close(self) -> None:
-        """Nothing is kept open at the peer."""
+        """Do nothing, because the peer holds no files open between reads."""
 
 
 async def lengths_at(link: PeerLink, names: Sequence[ShardName]) -> list[int | ShardFailure]:
-    """Of shard files on one peer, in order."""
+    """Return the size of each named shard file on a peer, or its failure, in order."""
     found: list[int | ShardFailure] = []
     for start in range(0, len(names), MOST_NAMES):
         asked = [(str(blob_id), index, number) for blob_id, index, number in names[start : start + MOST_NAMES]]
@@ -211,7 +211,7 @@ async def lengths_at(link: PeerLink, names: Sequence[ShardName]) -> list[int | S
 
 
 async def delete_at(link: PeerLink, blob_id: UUID, stores: Mapping[int, int]) -> Failures:
-    """Deletes shards on one peer (index -> store number)."""
+    """Delete the shards `stores` (index -> store number) on a peer and return the failures."""
     try:
         return _failures(await link.ask(DELETE, {"blob": str(blob_id), "shards": stores}))
     except PeerFailed as failure:

@@ -1,9 +1,7 @@
-"""The way to one peer: connections, authentication, time limits, and what to do when any of them fails.
+"""Manages the connections, authentication, timeouts and retries of requests to one peer.
 
-A connection begins with a request in HTTP that asks for nothing and offers to go on in messages (`message_wire`). A
-peer whose version does not know them just answers it; then all requests to it are HTTP, and the offer is made again
-later.
-Must not know: what is asked, which nodes live.
+A connection starts with a no-op HTTP request that offers an upgrade to the message protocol (`message_wire`). A peer of
+an older release responds without upgrading. All requests to it then use HTTP, and the offer is repeated later.
 """
 
 from __future__ import annotations
@@ -44,15 +42,18 @@ Description = Mapping[str, Any]
 More = Callable[[], AsyncIterator[Buffer]]
 
 MOST_CONNECTIONS = 1024
-"""To one peer, of one process: a write holds one for as long as it lasts, and a worker serves no more requests."""
+"""The maximum number of connections from one process to one peer.
+
+Each write occupies one for its duration, and a worker serves no more requests than this.
+"""
 KEEP_SECONDS = 60.0
-"""An unused connection is closed after this, well before the peer does it: else requests would cross with its end."""
+"""The idle timeout of a connection. It is well below the peer's, so that requests do not race with a close."""
 CONNECT_SECONDS = 2.0
 HANGS_AFTER_SECONDS = 1.0
 LAST_SECONDS = 2.0
-"""How long a node that is no member any more is waited for, and an answer that nobody needs any more."""
+"""The time to wait for responses from a node that has left the cluster, and for abandoned responses."""
 OFFER_AGAIN_SECONDS = 60.0
-"""After a peer answered in HTTP: it may have been upgraded since."""
+"""The time before the upgrade is offered again to an HTTP-only peer, which may run a newer release by then."""
 MOST_REASON_BYTES = 1000
 
 _OFFER = {"Connection": "Upgrade", "Upgrade": PROTOCOL}
@@ -60,35 +61,35 @@ _SECONDS = {path: metrics.PEER_SECONDS.labels(path.rpartition("/")[2]) for path 
 
 
 class PeerFailed(StoreFailed):
-    """The peer could not be reached, did not answer in time, or refused: nothing is known of its stores."""
+    """The peer is unreachable, timed out or rejected the request. The state of its stores is unknown."""
 
 
 _FAILURES = (aiohttp.ClientError, OSError, EOFError, BadMessage, Refused, PeerFailed)
-"""Of a request. A timeout is an OSError."""
+"""The exceptions with which a request can fail. TimeoutError is a subclass of OSError."""
 
 
 class Request(NamedTuple):
-    """One that the peer took, and how its messages are sealed."""
+    """An HTTP request that the peer has accepted, and the seal that authenticates its messages."""
 
     response: aiohttp.ClientResponse
     seal: Seal
 
 
 class Conversation(NamedTuple):
-    """Messages that belong together: no other request uses their connection meanwhile."""
+    """An exchange of related messages that has exclusive use of its connection."""
 
     stream: PeerStream
     answer: Message
-    """To the first one."""
+    """The response to the first message."""
 
 
 class PeerSession:
-    """What the links of a process share: connections, keys and work that outlives its caller. Made on its loop."""
+    """The connections, keys and background tasks that a process's peer links share. Create it on the event loop."""
 
     def __init__(
         self, keys: PeerKeys, node_id: str, *, answer_seconds: float = 30.0, clock: Clock = SYSTEM_CLOCK
     ) -> None:
-        """`answer_seconds`: as long as a drive of this node may take; the peer's drives have the same."""
+        """Create the session. `answer_seconds` is the response timeout, which matches that of local and peer drives."""
         self.keys = keys
         self.node_id = node_id
         self.answer_seconds = answer_seconds
@@ -107,7 +108,7 @@ class PeerSession:
         )
 
     def leave(self, work: Coroutine[Any, Any, Result]) -> asyncio.Task[Result]:
-        """Goes on whatever becomes of who began it; bounded in time by itself."""
+        """Run `work` in a task that survives the cancellation of its caller. The work must have its own timeout."""
         task = asyncio.create_task(work)
         self._left.add(task)
         task.add_done_callback(self._left.discard)
@@ -121,31 +122,35 @@ class PeerSession:
 
 
 class PeerLink:
-    """One peer, while it is a member."""
+    """The client for one peer, which exists while that peer is a cluster member."""
 
     def __init__(self, session: PeerSession, peer: Peer, tell: Callable[[int | None, bool], None]) -> None:
-        """`tell` hears after each request whether the peer answered (None), and whether its stores took a shard."""
+        """Create the link.
+
+        `tell` reports health after each request, as (None, whether the peer responded) and as (store number, whether it
+        accepted a shard).
+        """
         self.session = session
         self._peer = peer
         self.tell = tell
         self._address = 0
-        """Which one of the peer's addresses is used, and below which of our secrets: what worked last."""
+        """The index of the peer address that last worked. `_secret` is the same for the cluster secrets."""
         self._secret = 0
         self.reads = AnswerTimes()
         self._waiting: dict[asyncio.Timeout | PeerStream, float] = {}
-        """When each answer that is waited for was asked for."""
+        """The start time of each request that is waiting for a response."""
         self._streams = PeerStreams(keep_seconds=KEEP_SECONDS, most=MOST_CONNECTIONS)
         self._offer_at = 0.0
 
     @property
     def hangs(self) -> bool:
-        """True while an answer takes longer than a peer that works needs."""
+        """Whether a response has been pending for longer than a healthy peer would take."""
         late = asyncio.get_running_loop().time() - HANGS_AFTER_SECONDS
         return any(began < late for began in self._waiting.values())
 
     @property
     def peer(self) -> Peer:
-        """The node, as it is known now."""
+        """The peer's current membership record."""
         return self._peer
 
     @peer.setter
@@ -155,14 +160,17 @@ class PeerLink:
         self._peer = peer
 
     def hurry(self) -> None:
-        """The peer is no member any more. It may be ending in order: what it answers soon still counts."""
+        """Shorten the timeouts and close idle connections, because the peer has left the cluster.
+
+        It may be shutting down gracefully, so prompt responses are still accepted.
+        """
         soon = asyncio.get_running_loop().time() + LAST_SECONDS
         for waiting in self._waiting:
             waiting.reschedule(min(soon, waiting.when() or soon))
         self._streams.close()
 
     async def ask(self, path: str, description: Description, payload: Sequence[Buffer] = ()) -> Message:
-        """One message and its answer. Raises `PeerFailed`."""
+        """Send one message and return the response. Raises `PeerFailed`."""
         while (stream := self._streams.take()) is not None:
             if (answer := await self._ask_on(stream, path, description, payload)) is not None:
                 return answer
@@ -177,7 +185,10 @@ class PeerLink:
     async def _ask_on(
         self, stream: PeerStream, path: str, description: Description, payload: Sequence[Buffer]
     ) -> Message | None:
-        """As in `patience`, for less. None where the connection ended: the peer may have closed it just now."""
+        """Send a message on a pooled connection, with a cheaper version of the error handling in `patience`.
+
+        Return None if the connection has ended, since the peer may have just closed it.
+        """
         began = stream.loop.time()
         stream.reschedule(began + self.session.answer_seconds)
         self._waiting[stream] = began
@@ -195,7 +206,7 @@ class PeerLink:
         return answer
 
     def _leave_answer(self, stream: PeerStream) -> None:
-        """Nobody waits for it any more, but to receive it costs less than to begin another connection."""
+        """Drain an abandoned response in the background, which is cheaper than opening a new connection."""
         self.session.leave(self._drop_answer(stream))
 
     async def _drop_answer(self, stream: PeerStream) -> None:
@@ -210,7 +221,10 @@ class PeerLink:
             stream.reschedule(None)
 
     async def converse(self, path: str, description: Description, payload: Sequence[Buffer]) -> Conversation | None:
-        """A message and its answer on a connection that can go on with more; None where the peer speaks only HTTP."""
+        """Send the first message of an exchange and receive its response.
+
+        Return None if the peer supports only HTTP.
+        """
         while True:
             kept = self._streams.take()
             stream = kept or await self._connect()
@@ -224,7 +238,7 @@ class PeerLink:
                     raise
 
     def end(self, conversation: Conversation) -> None:
-        """The last answer came: the connection can serve others."""
+        """Return a conversation's connection to the pool after its last response."""
         self._streams.give_back(conversation.stream)
 
     async def _connect(self) -> PeerStream | None:
@@ -247,7 +261,7 @@ class PeerLink:
 
     @asynccontextmanager
     async def patience(self, path: str) -> AsyncIterator[None]:
-        """For one answer: what goes wrong meanwhile, or takes too long, is raised as `PeerFailed`."""
+        """Apply the response timeout to the block, and raise timeouts and transport errors as `PeerFailed`."""
         loop = asyncio.get_running_loop()
         try:
             async with asyncio.timeout(self.session.answer_seconds) as waiting:
@@ -280,10 +294,10 @@ class PeerLink:
         more: More | None = None,
         headers: Mapping[str, str] = MappingProxyType({}),
     ) -> Request:
-        """Sends a message; returns when the reply begins. `more` yields what else is to be sent, until it ends.
+        """Send a message in an HTTP request and return when the response starts. `more` yields further body data.
 
-        Where a connection ends before that, it may be one that the peer closed just now: all that is asked of peers can
-        be asked twice. Raises `PeerFailed`, and what aiohttp raises.
+        The request is retried if the connection ends first, since the peer may have just closed it and all peer
+        requests are idempotent. Raises `PeerFailed` or aiohttp's errors.
         """
         addresses, keys = self.peer.addresses, self.session.keys
         for left in reversed(range(len(addresses) + len(keys))):
@@ -319,7 +333,10 @@ class PeerLink:
         return authorization, Seal(key, asks=True)
 
     async def _refused(self, response: aiohttp.ClientResponse) -> None:
-        """Returns where another secret may do: while they change, a peer may know only one of two."""
+        """Switch to the next cluster secret after a 403, and raise `PeerFailed` for any other rejection.
+
+        During a rotation, a peer may have only one of the two secrets.
+        """
         async with response:
             reason = (await response.content.read(MOST_REASON_BYTES)).decode(errors="replace")
         if response.status != 403:
@@ -328,7 +345,7 @@ class PeerLink:
 
 
 def _opened(data: bytes, seal: Seal) -> Message:
-    """Raises `BadMessage`."""
+    """Parse and verify the message in an HTTP response body. Raises `BadMessage`."""
     head, body = data[: HEAD.size], memoryview(data)[HEAD.size :]
     if len(head) < HEAD.size or len(body) != body_bytes(head):
         raise BadMessage("the answer is cut short")

@@ -1,11 +1,10 @@
-"""What peers say to each other about shards: sealed messages, each a short JSON description and bytes behind it. Pure.
+"""Encodes and authenticates the messages between peers, each a short JSON description and a binary payload.
 
     tag (16) | length of the description (4) | length of the payload (4) | description | payload
 
-The tag covers all that follows, who speaks, and the message's number in its request or on its connection: none can be
-altered, left out, doubled or sent back. In a request of HTTP it is keyed BLAKE3 (a tenth of the time that HMAC-SHA256
-takes for 1 MiB), on a connection of messages AES-256-GMAC (half of that again).
-Must not know: sockets, files, which requests there are.
+The tag covers the rest of the message, its direction and its sequence number in the request or connection. A message
+therefore cannot be altered, dropped, duplicated or reflected. In HTTP requests the tag is keyed BLAKE3, which takes a
+tenth of the time of HMAC-SHA256 for 1 MiB. On upgraded connections it is AES-256-GMAC, which halves that again.
 """
 
 from __future__ import annotations
@@ -32,21 +31,21 @@ from dataplane.transport.base import (
 )
 
 WRITE, READ, LENGTHS, DELETE = "/shards/write", "/shards/read", "/shards/lengths", "/shards/delete"
-"""The paths; `peer_server` says what is asked there."""
+"""The paths of the peer operations, which `peer_server` describes."""
 
 HEAD = struct.Struct(">16sII")
 MOST_DESCRIPTION_BYTES = 1 << 20
-"""About ten thousand shards named."""
+"""The maximum size of a description, which is enough to name about 10,000 shards."""
 MOST_PAYLOAD_BYTES = 64 << 20
-"""Four segments of the largest size there is; a peer has one or two shards of a blob, and of a segment a part."""
+"""The maximum payload size, four times the largest segment. A peer holds only one or two fragments of each."""
 JOINED_BYTES = 32 << 10
-"""Buffers up to this size are copied together: a copy costs less than another write."""
+"""The maximum size of buffers that are coalesced, because copying them is cheaper than another write."""
 
 _encode = json.JSONEncoder(separators=(",", ":")).encode
 _TAG_BYTES = 16
 _PLACE = struct.Struct(">?Q")
 _NONCE = struct.Struct(">??2xQ")
-"""Whether of the payload alone, who speaks, the number of the message."""
+"""The layout of a GMAC nonce: whether it is for the payload's tag, the direction and the message number."""
 _FAILURES: Final[Mapping[str, type[ShardFailure]]] = {
     "missing": ShardMissing,
     "unreadable": ShardUnreadable,
@@ -56,7 +55,7 @@ _FAILURES: Final[Mapping[str, type[ShardFailure]]] = {
 
 
 class BadMessage(Exception):
-    """Not what a peer that knows the request's key would say."""
+    """A message is malformed or failed authentication."""
 
 
 class Message(NamedTuple):
@@ -65,18 +64,18 @@ class Message(NamedTuple):
 
 
 class Seal:
-    """One side's view of the messages of one request, in their order."""
+    """Signs outgoing and verifies incoming messages, in sequence, for one side of a request."""
 
     __slots__ = ("_asks", "_opened", "_sealed", "key")
 
     def __init__(self, key: bytes, *, asks: bool) -> None:
-        """`asks`: this is the side that sent the request."""
+        """Create a seal with the request's key. `asks` is true on the side that sent the request."""
         self.key = key
         self._asks = asks
         self._sealed = self._opened = 0
 
     def seal(self, description: Mapping[str, Any], payload: Sequence[Buffer] = ()) -> list[Buffer]:
-        """The message as buffers to be written. Raises ValueError where it is larger than any may be."""
+        """Encode and sign a message, and return the buffers to write. Raises ValueError if it is too large."""
         text = _encode(description).encode()
         length = sum(map(len, payload))
         if len(text) > MOST_DESCRIPTION_BYTES or length > MOST_PAYLOAD_BYTES:
@@ -87,7 +86,7 @@ class Seal:
         return _joined([tag, lengths, text, *payload])
 
     def open(self, head: bytes, body: Buffer) -> Message:
-        """`body` is as long as `body_bytes` says. Raises `BadMessage`."""
+        """Verify and decode a message whose `body` has the length `body_bytes(head)`. Raises `BadMessage`."""
         tag, text_length, _ = HEAD.unpack(head)
         view = memoryview(body)
         text, payload = bytes(view[:text_length]), view[text_length:]
@@ -103,7 +102,7 @@ class Seal:
         return Message(description, payload)
 
     def _tag(self, asks: bool, number: int, start: bytes, payload: Sequence[Buffer]) -> bytes:
-        """`start`: the lengths and the description."""
+        """Compute a message's authentication tag. `start` holds the lengths and the description."""
         digest = blake3(_PLACE.pack(asks, number), key=self.key)
         digest.update(start)
         for buffer in payload:
@@ -112,7 +111,7 @@ class Seal:
 
 
 class ConnectionSeal(Seal):
-    """The same for the messages of one connection. No other may have its key: GMAC needs a nonce for each tag."""
+    """A seal for an upgraded connection. Its key must be unique to it, because GMAC must never reuse a nonce."""
 
     __slots__ = ("_aes",)
 
@@ -121,7 +120,7 @@ class ConnectionSeal(Seal):
         self._aes = AESGCM(key)
 
     def _tag(self, asks: bool, number: int, start: bytes, payload: Sequence[Buffer]) -> bytes:
-        """The payload has a tag of its own, which that of the message covers: neither has to be copied together."""
+        """Compute the tag over `start` and a separate tag of the payload, which avoids concatenating the two."""
         if any(payload):
             start += self._mac(_NONCE.pack(True, asks, number), payload)
         return self._aes.encrypt(_NONCE.pack(False, asks, number), b"", start)
@@ -139,7 +138,7 @@ class ConnectionSeal(Seal):
 
 
 def body_bytes(head: bytes) -> int:
-    """How much follows a head. Raises `BadMessage` where it is more than any message may have."""
+    """Return the size of the body that follows a message head. Raises `BadMessage` if it exceeds the limits."""
     _, text_length, payload_length = HEAD.unpack(head)
     if text_length > MOST_DESCRIPTION_BYTES or payload_length > MOST_PAYLOAD_BYTES:
         raise BadMessage(f"a message of {text_length} and {payload_length} bytes")
@@ -147,7 +146,7 @@ def body_bytes(head: bytes) -> int:
 
 
 def cut(payload: memoryview, lengths: Iterable[int]) -> list[memoryview]:
-    """A payload in pieces. Raises `BadMessage` where they are not all of it."""
+    """Split a payload into pieces of the given lengths. Raises `BadMessage` unless they cover it exactly."""
     pieces, start = [], 0
     for length in lengths:
         if length < 0 or start + length > len(payload):
@@ -160,12 +159,12 @@ def cut(payload: memoryview, lengths: Iterable[int]) -> list[memoryview]:
 
 
 def told(failure: ShardFailure) -> list[str]:
-    """A failure as a description says it."""
+    """Encode a shard failure as [kind, message] for a message description."""
     return [next(name for name, kind in _FAILURES.items() if isinstance(failure, kind)), str(failure)]
 
 
 def heard(said: object) -> ShardFailure:
-    """The failure that a peer told. Raises `BadMessage`."""
+    """Decode a shard failure that a peer reported. Raises `BadMessage` if it is malformed."""
     match said:
         case [str(name), str(reason)] if name in _FAILURES:
             return _FAILURES[name](reason)
@@ -173,7 +172,7 @@ def heard(said: object) -> ShardFailure:
 
 
 def _joined(buffers: Sequence[Buffer]) -> list[bytes | Buffer]:
-    """Neighbours that are small become one; the first is always `bytes`."""
+    """Coalesce adjacent small buffers. The first buffer of the result is always `bytes`."""
     found: list[bytes | Buffer] = []
     small: list[Buffer] = []
     for buffer in buffers:

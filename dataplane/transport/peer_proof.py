@@ -1,9 +1,9 @@
-"""How nodes of one cluster know each other's requests: proofs made from the secret that they share. Pure.
+"""Authenticates requests between the nodes of a cluster with their shared secret.
 
-A request names its sender, the node it is for, the time and a nonce, and carries an HMAC-SHA256 over these with method
-and path. What both ends then say is sealed with a key that belongs to this one request (`peer_messages`): who can read
-and change what is on the wire can neither make a request nor alter one. The keys come from the secret by HKDF (RFC
-5869) under a label of their own. Must not know: sockets, the clock, which nonces were seen.
+A request names its sender, its target node, the time and a nonce, and carries an HMAC-SHA256 over these, the method and
+the path. The messages in both directions are then authenticated with a per-request key (`peer_messages`), so an
+attacker who controls the network can neither forge nor alter a request. The keys are derived from the secret with HKDF
+(RFC 5869) and a dedicated label.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 WINDOW_SECONDS = 60.0
-"""By how much the clocks of two nodes may differ, and how long a request can travel."""
+"""The tolerance for a request's timestamp, which covers clock skew between nodes and transit time."""
 SCHEME = "Anvil-Peer"
 NONCE_BYTES = 16
 
@@ -27,15 +27,15 @@ _MOST_HEADER_CHARACTERS = 512
 
 
 class UnknownCaller(Exception):
-    """No proof, or one made with another secret. The caller is told nothing."""
+    """The request is unsigned or was signed with another secret. The caller is given no details."""
 
 
 class RefusedCaller(Exception):
-    """It knows the secret, and its request cannot be taken all the same. `str()` says why, for its operator."""
+    """The request is authentic but cannot be accepted. The message explains why, for the sender's operator."""
 
 
 class Call(NamedTuple):
-    """What a proof covers. `milliseconds`: Unix time of the sender."""
+    """The fields that a request's signature covers. `milliseconds` is the sender's Unix time."""
 
     method: str
     path: str
@@ -53,7 +53,7 @@ class Admitted:
     sender: str
     nonce: str
     key: bytes
-    """Seals the messages of this request, both ways."""
+    """The key that authenticates this request's messages in both directions."""
 
 
 class _Keys(NamedTuple):
@@ -62,7 +62,7 @@ class _Keys(NamedTuple):
 
 
 class PeerKeys:
-    """The keys of the cluster's secrets: the present one, and the one before while they change."""
+    """The keys derived from the current cluster secret and, during a rotation, from the previous one."""
 
     def __init__(self, secrets: Sequence[str]) -> None:
         if not secrets or not all(secrets):
@@ -73,14 +73,17 @@ class PeerKeys:
         return len(self._keys)
 
     def sign(self, call: Call, which: int = 0) -> tuple[str, bytes]:
-        """The value of the `Authorization` header and the key for the messages; `which` of the secrets."""
+        """Sign a request with secret number `which`. Return the `Authorization` header value and the message key."""
         text, keys = call.text(), self._keys[which]
         proof = hmac.digest(keys.proof, text, "sha256").hex()
         value = f"{SCHEME} {call.sender} {call.target} {call.milliseconds} {call.nonce} {proof}"
         return value, hmac.digest(keys.messages, text, "sha256")
 
     def admit(self, authorization: str, *, method: str, path: str, node_id: str, now: float) -> Admitted:
-        """`now` in Unix seconds. Raises `UnknownCaller` and `RefusedCaller`."""
+        """Verify a request's `Authorization` header at `now`, in Unix seconds.
+
+        Raises `UnknownCaller` or `RefusedCaller`.
+        """
         words = authorization.split(" ") if len(authorization) <= _MOST_HEADER_CHARACTERS else []
         if len(words) != 6 or words[0] != SCHEME or not words[3].isascii() or not words[3].isdigit():
             raise UnknownCaller
@@ -106,7 +109,7 @@ class PeerKeys:
 
 
 def renewed(key: bytes, nonce: bytes) -> bytes:
-    """The key for what follows a request on its connection. `nonce` is from who answers: nothing can be repeated."""
+    """Derive the key of an upgraded connection from the request's key. The server's `nonce` prevents replays."""
     return hmac.digest(key, nonce, "sha256")
 
 

@@ -1,14 +1,14 @@
-"""The stores of this node for its peers: a bare ASGI application over the local transport, and what it is asked.
+"""A minimal ASGI application that serves this node's stores to its peers.
 
-    POST /shards/write      a message for each step of a write, an answer for each: the same request for all of them
-    POST /shards/read       the extents of some shards of a blob
-    POST /shards/lengths    of any shards
-    POST /shards/delete     of one blob
+    POST /shards/write      writes shards, with one message and one response per step
+    POST /shards/read       reads extents of some shards of a blob
+    POST /shards/lengths    returns the sizes of any shards
+    POST /shards/delete     deletes shards of one blob
 
-One exchange of messages a request, except for a write: its request stays open between the steps, and a connection that
-ends before the last one takes what was not published with it. Who has no proof gets an empty 403 before anything of the
-body was read. A request may offer to go on without HTTP: `ServedStream` then takes its connection over, with the same
-requests. Must not know: membership, what the bytes mean.
+Each request is one exchange of messages, except for a write, which stays open between its steps. If its connection ends
+before the last step, the unpublished shards are discarded. Unauthenticated requests receive an empty 403 before any of
+the body is read. A request may offer a protocol upgrade, and `ServedStream` then serves the same operations on its
+connection.
 """
 
 from __future__ import annotations
@@ -54,17 +54,17 @@ from dataplane.transport.served_stream import ServedStream
 logger = logging.getLogger(__name__)
 
 _CHANGING = frozenset({WRITE, DELETE})
-"""A copy of one of the others gets what its maker has seen already."""
+"""The paths that need replay protection. Replaying the others reveals only what an eavesdropper already saw."""
 
 _NONSENSE = (AttributeError, KeyError, OverflowError, TypeError, ValueError)
-"""What comes of a description that is not what it should be."""
+"""The exceptions that a malformed message description causes."""
 
 MEMORY_BYTES = 96 << 20
-"""Of all messages that a worker holds for its peers; further ones wait on the wire. Two senders at their own bound."""
+"""A worker's memory limit for peer messages, enough for two senders at their own limit. Further messages wait."""
 
 
 class PeerServer:
-    """One per worker. `await server(scope, receive, send)` for scopes of type `http` only."""
+    """Serves the shard requests of peers. Each worker has one instance, which handles only `http` ASGI scopes."""
 
     def __init__(
         self,
@@ -76,7 +76,7 @@ class PeerServer:
         step_seconds: float = 600.0,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
-        """`step_seconds`: how long a write may wait for its next step. In HTTP that is up to the listener."""
+        """Create the server. `step_seconds` limits a write's wait for its next step. Over HTTP, the listener does."""
         self._stores = stores
         self._keys = keys
         self._node_id = node_id
@@ -109,7 +109,7 @@ class PeerServer:
             talk.let_go()
 
     def upgrade(self, scope: Mapping[str, Any]) -> ServedStream | None:
-        """What takes the connection of a request over; None where it does not ask for that, or is to be refused."""
+        """Return the protocol that takes over the connection, or None unless this is an authentic upgrade request."""
         if scope["path"] != LENGTHS or (b"upgrade", PROTOCOL.encode()) not in scope["headers"]:
             return None
         try:
@@ -119,7 +119,7 @@ class PeerServer:
         return ServedStream(admitted, self.serve, self._memory, self._step_seconds)
 
     async def serve(self, path: str, talk: Talk) -> None:
-        """One request of an authenticated peer. Raises `BadMessage`, and what `talk` raises when its peer has gone."""
+        """Serve one authenticated request. Raises `BadMessage`, or the error from `talk` if the peer disconnects."""
         try:
             if tracing.tracer.is_on:
                 first = await talk.hear()
@@ -195,10 +195,10 @@ class PeerServer:
 
 
 class _Writing:
-    """The shards of one blob that a peer writes here."""
+    """The shards of one blob that a peer is writing to this node."""
 
     def __init__(self, stores: LocalTransport, first: Message, spaces: Mapping[int, StoreSpace | ShardFailure]) -> None:
-        """Touches nothing yet. `first` says which shards, where, and how large."""
+        """Prepare the write without any I/O. The message `first` gives the shards, their stores and their size."""
         begun = first.description
         placed = _placed(begun["shards"])
         expected_bytes = int(begun["expected"])
@@ -212,7 +212,7 @@ class _Writing:
         self._publishing = False
 
     async def step(self, message: Message, *, last: bool) -> dict[int, ShardFailure]:
-        """What failed, by shard."""
+        """Write the frames of one message, publish the shards if it is the last, and return the failures by index."""
         parts = message.description["parts"]
         pieces = iter(cut(message.payload, [int(length) for part in parts for length in part[1:]]))
         headers: dict[int, bytes] = {}
@@ -228,7 +228,7 @@ class _Writing:
         return failures
 
     async def abandon(self) -> None:
-        """Removes what is not published. What was to be published may have been, and the blob committed with it."""
+        """Discard the shards unless publishing has begun, after which the blob may have been committed with them."""
         if not self._publishing:
             for group in self._groups:
                 await group.discard()
@@ -237,7 +237,7 @@ class _Writing:
 def _refused(
     spaces: Mapping[int, StoreSpace | ShardFailure], placed: Mapping[int, int], expected_bytes: int
 ) -> dict[int, ShardFailure]:
-    """The shards that cannot be begun here. What the writer knows of our room is older than what we know."""
+    """Return the failures of shards whose store is unavailable or full. The sender's view of space may be stale."""
     refused: dict[int, ShardFailure] = {}
     for index, number in placed.items():
         space = spaces.get(number, _not_here(number))
@@ -253,12 +253,12 @@ def _not_here(number: int) -> ShardFailure:
 
 
 def _placed(said: Mapping[str, int]) -> dict[int, int]:
-    """Shard index to store number."""
+    """Parse a message's mapping from shard index to store number."""
     return {int(index): int(number) for index, number in said.items()}
 
 
 def _extents(said: Sequence[Sequence[int]], shards: int) -> list[Extent]:
-    """Raises `BadMessage` where no answer could hold what is asked of so many shards."""
+    """Parse the extents of a read. Raises `BadMessage` if one is negative or the response would be too large."""
     extents = [(int(offset), int(length)) for offset, length in said]
     if any(offset < 0 or length < 0 for offset, length in extents):
         raise BadMessage("an extent is in the file")

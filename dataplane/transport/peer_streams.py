@@ -1,7 +1,7 @@
-"""Connections to one peer that speak in messages, kept for the next request: this node's end of them.
+"""The client side of upgraded connections to a peer, and the pool in which they are reused.
 
-Each serves one request at a time, so a large answer holds up no other, and the peer's workers share the connections.
-Must not know: what is asked, what a peer's answers mean.
+Each connection serves one request at a time, so a large response delays no other request, and the connections are
+spread over the peer's workers.
 """
 
 from __future__ import annotations
@@ -20,14 +20,17 @@ from dataplane.transport.peer_proof import renewed
 
 
 class Refused(Exception):
-    """The peer understood the message and did not take it. `str()` says why."""
+    """The peer understood the request but rejected it. The message gives the reason."""
 
 
 class PeerStream(MessageWire):
-    """One connection. After anything but an answer it is of no more use, and closes itself."""
+    """A client connection to a peer. It aborts itself if a request fails."""
 
     def __init__(self, seal: Seal, http: aiohttp.ClientResponse, left: Callable[[PeerStream], None]) -> None:
-        """`http`: the reply that announced the change. aiohttp counts the connection as in use until it is closed."""
+        """Wrap an upgraded connection.
+
+        `http` is the 101 response, and aiohttp counts the connection as in use until that is closed.
+        """
         super().__init__(seal)
         self._http = http
         self._former = None if http.connection is None else http.connection.protocol
@@ -41,9 +44,10 @@ class PeerStream(MessageWire):
         payload: Sequence[Buffer],
         cancelled: Callable[[PeerStream], None] | None = None,
     ) -> Message:
-        """Raises `Refused`, `BadMessage` and ConnectionError.
+        """Send a request and return the response. Raises `Refused`, `BadMessage` or ConnectionError.
 
-        `cancelled` gets the connection, with the answer still to come, where the caller is cancelled.
+        If the caller is cancelled before the response starts, `cancelled` is called with the connection so that it can
+        be drained.
         """
         try:
             self.say(self.seal.seal({"ask": path, **description}, payload))
@@ -68,7 +72,7 @@ class PeerStream(MessageWire):
         return None if self._limit is None else self._limit.when()
 
     def reschedule(self, when: float | None) -> None:
-        """The time of the loop until which an answer is waited for, as that of an `asyncio.Timeout`."""
+        """Set or clear the response deadline in event loop time, like `asyncio.Timeout.reschedule`."""
         if self._limit is not None:
             self._limit.cancel()
         self._limit = None if when is None else self.loop.call_at(when, self.expire)
@@ -94,7 +98,7 @@ class PeerStream(MessageWire):
 
 
 class _Rest:
-    """What came behind the head of a reply, as aiohttp hands it to the parser of the protocol that follows."""
+    """A stand-in parser that collects the bytes that aiohttp received after the headers of the 101 response."""
 
     def __init__(self) -> None:
         self.received = b""
@@ -104,11 +108,11 @@ class _Rest:
         return False, b""
 
     def feed_eof(self) -> None:
-        """The connection says so itself."""
+        """Ignore the end of the stream, which the connection reports itself."""
 
 
 class PeerStreams:
-    """Those of one peer that wait for a request. The one used last is used next, so that surplus ones expire."""
+    """The pool of idle connections to one peer. The most recently used is reused first, so surplus ones expire."""
 
     def __init__(self, *, keep_seconds: float, most: int) -> None:
         self._keep_seconds = keep_seconds
@@ -119,7 +123,7 @@ class PeerStreams:
         self._closed = False
 
     def adopt(self, response: aiohttp.ClientResponse, key: bytes) -> PeerStream:
-        """The connection of a reply that announced the change. Raises `BadMessage` and ConnectionError."""
+        """Take over the connection of a 101 response from aiohttp. Raises `BadMessage` or ConnectionError."""
         connection = response.connection
         if connection is None or connection.transport is None or connection.protocol is None:
             raise ConnectionResetError("the connection has ended")
@@ -143,7 +147,7 @@ class PeerStreams:
         return None
 
     def give_back(self, stream: PeerStream) -> None:
-        """It can serve again."""
+        """Return a connection to the pool, or close it if the pool is closed or at its limit."""
         if self._closed or len(self._all) >= self._most:
             # Where there are as many as may be, a request may be waiting for a connection of its own.
             stream.abort()
@@ -157,7 +161,7 @@ class PeerStreams:
             stream.abort()
 
     def close(self) -> None:
-        """Those in use end with their request."""
+        """Close the idle connections. Those in use are closed when their request finishes."""
         self._closed = True
         self.close_idle()
         if self._timer is not None:

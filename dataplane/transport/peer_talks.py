@@ -1,7 +1,4 @@
-"""What a peer asks and gets as an answer, as those who serve it see it; and the same in a request of HTTP.
-
-Must not know: what is asked, who may.
-"""
+"""The server-side interface to the messages of one peer request, and its implementation over HTTP."""
 
 from __future__ import annotations
 
@@ -17,18 +14,18 @@ Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
 
 
 class Gone(ConnectionError):
-    """The peer ended the request before it was through."""
+    """The peer disconnected before the request was complete."""
 
 
 class Talk(Protocol):
-    """The messages of one request, both ways."""
+    """Receives and sends the messages of one peer request."""
 
     async def hear(self) -> Message:
-        """Raises `BadMessage`, and ConnectionError where no message comes any more."""
+        """Receive the next message. Raises `BadMessage`, or ConnectionError if the request has ended."""
         ...
 
     async def hold(self, count: int) -> None:
-        """Waits until there is memory for so many bytes; what was held for the message before is given back."""
+        """Release the memory of the previous message and wait until `count` bytes can be reserved."""
         ...
 
     async def answer(
@@ -37,7 +34,7 @@ class Talk(Protocol):
 
 
 class HeardTalk:
-    """A request whose first message was read already."""
+    """A `Talk` that replays a first message that has already been received."""
 
     def __init__(self, talk: Talk, first: Message) -> None:
         self._first: Message | None = first
@@ -51,7 +48,7 @@ class HeardTalk:
 
 
 class HeldBytes:
-    """The memory that one request has of all."""
+    """One request's reservation in the shared memory budget."""
 
     __slots__ = ("_bytes", "_memory")
 
@@ -60,7 +57,7 @@ class HeldBytes:
         self._bytes = 0
 
     async def hold(self, count: int) -> None:
-        """What was held before is given back."""
+        """Release the previous reservation and wait until `count` bytes can be reserved."""
         self.let_go()
         self._bytes = self._memory.try_take(count) or await self._memory.take(count)
 
@@ -71,7 +68,7 @@ class HeldBytes:
 
 
 class HttpTalk:
-    """A request of its own in HTTP."""
+    """A `Talk` over the request and response bodies of one HTTP request."""
 
     def __init__(self, receive: Receive, send: Send, seal: Seal, memory: ByteBudget) -> None:
         self._receive = receive
@@ -83,14 +80,14 @@ class HttpTalk:
         self.answering = False
 
     async def hear(self) -> Message:
-        """Raises `BadMessage`, and `Gone` where no message comes any more."""
+        """Receive the next message. Raises `BadMessage`, or `Gone` if the request has ended."""
         head = bytes(await self._exactly(HEAD.size))
         count = body_bytes(head)
         await self.hold(count)
         return self._seal.open(head, await self._exactly(count))
 
     async def hold(self, count: int) -> None:
-        """Waits until there is memory for so many bytes; what was held for the message before is given back."""
+        """Release the memory of the previous message and wait until `count` bytes can be reserved."""
         await self._held.hold(count)
 
     def let_go(self) -> None:

@@ -1,7 +1,7 @@
-"""Which stores work and have room, as known a moment ago. A store that does not answer holds nobody up for long.
+"""Caches the health and free space of stores, so that an unresponsive store delays callers only briefly.
 
-Each store is looked at by at most one probe. Callers wait for the first answer of a store up to a bound; a
-store whose probe is still under way from before is taken for broken at once. Must not know: files.
+At most one probe runs per store, and callers wait for it for a limited time. While a probe is overdue, its store is
+reported as failed without further waiting.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ Look = Callable[[], Awaitable[StoreSpace]]
 
 
 class StoreProbes:
-    """`looks` by store number; each raises a `ShardFailure` where its store does not work."""
+    """Probes stores and caches the results. `looks` maps store numbers to probes, which raise `ShardFailure`."""
 
     def __init__(self, looks: Mapping[int, Look], *, fresh_seconds: float, wait_seconds: float, clock: Clock) -> None:
         self._looks = looks
@@ -37,18 +37,18 @@ class StoreProbes:
             task.cancel()
 
     def look_again(self) -> None:
-        """Something failed: what is known is old."""
+        """Invalidate the cached results, for example after an operation has failed."""
         self._looked_at = -math.inf
 
     def known(self) -> Mapping[int, StoreSpace | ShardFailure]:
-        """What was found last, for who must not wait; where that is old, the stores are looked at meanwhile."""
+        """Return the cached results without waiting, and refresh them in the background if they are stale."""
         if self._clock.monotonic() - self._looked_at >= self._fresh_seconds:
             self._looked_at = self._clock.monotonic()
             self._begin()
         return self._known
 
     async def spaces(self) -> Mapping[int, StoreSpace | ShardFailure]:
-        """The space of each store, or why it does not work."""
+        """Return each store's space or failure, waiting a limited time for running probes."""
         self.known()
         awaited = {number: task for number, task in self._running.items() if number not in self._late}
         if awaited:

@@ -1,8 +1,7 @@
-"""One thread for background work on one drive: a single operation at a time, behind everything that requests ask for.
+"""Runs background I/O on one drive in a single low-priority thread, so that client requests come first.
 
-The kernel is told so (`nice`, and the lowest best-effort class of I/O, which is served late but never starves); where
-the drive's scheduler knows no classes, one operation at a time is what keeps it polite.
-Must not know: what the jobs do.
+The thread has the lowest CPU priority (`nice`) and the lowest best-effort I/O priority, which is served last but never
+starves. If the drive's scheduler ignores priorities, running one operation at a time still limits the impact.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ MAX_WAITING_JOBS = 16
 
 
 class QuietLane:
-    """Close it to end its thread."""
+    """A low-priority, single-threaded executor for one drive. Close it to stop its thread."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -39,7 +38,10 @@ class QuietLane:
         self._room = threading.Semaphore(MAX_WAITING_JOBS)
 
     async def run(self, job: Callable[[], Result], *, timeout_seconds: float | None = None) -> Result:
-        """Raises what `job` raises, and `StoreFailed` where the drive hangs. A job that was begun runs to its end."""
+        """Run `job` in the thread and return its result.
+
+        Raises its errors, or `StoreFailed` if the drive hangs. A job that has started runs to completion.
+        """
         if not self._room.acquire(blocking=False):
             raise StoreFailed(f"{self._name}: the drive does not answer")
         future = self._thread.submit(job)
@@ -57,18 +59,18 @@ class QuietLane:
         self._room.release()
 
     def close(self) -> None:
-        """Does not wait: a drive that hangs must not hold up the end of the process."""
+        """Shut down without waiting, so that a hanging drive cannot block the shutdown."""
         self._thread.shutdown(wait=False, cancel_futures=True)
 
 
 def _look_at(future: asyncio.Future[Any]) -> None:
-    """Nobody may be left to do so."""
+    """Retrieve a future's exception, so that asyncio does not log it if the caller is gone."""
     if not future.cancelled():
         future.exception()
 
 
 def _step_back() -> None:
-    """Only ever a hint, so failures mean nothing."""
+    """Lower the current thread's CPU and I/O priority. This is only a hint, so failures are ignored."""
     with contextlib.suppress(OSError):
         os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), _NICE)
     number = _IOPRIO_SET.get(platform.machine())

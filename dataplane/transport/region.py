@@ -1,8 +1,8 @@
-"""All stores of a region as one transport: those of this node through their files, the others through their nodes.
+"""The shard transport for a whole region, which accesses local stores directly and others through their nodes.
 
-It is told which stores there are and what is thought of them (`obey`), and which nodes live (`know_peers`); a store
-whose node does not is away, which says nothing of its shards. A peer or a store that failed is left alone for a moment
-by writers and asked last by readers. Must not know: who tells it, what the bytes mean.
+`obey` supplies the stores and their states, and `know_peers` the live nodes. A store whose node is down is unavailable,
+which implies nothing about its shards. After a peer or store fails, writers avoid it briefly, and readers try a failed
+peer last.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ from dataplane.transport.peer_client import PeerReadGroup, PeerWriteGroup, delet
 from dataplane.transport.peer_link import PeerLink, PeerSession
 
 FIRST_WORD_SECONDS = 10.0
-"""How long a process that has just started waits to hear which nodes live: whoever finds out needs five itself."""
+"""The time that a new process waits for its first membership update. Discovery itself takes five seconds."""
 
 
 class _Split(NamedTuple):
-    """Shards (index -> store number) by who has them."""
+    """Shards (index -> store number) partitioned into local ones, those on each peer, and unreachable ones."""
 
     own: dict[int, int]
     at_peers: list[tuple[PeerLink, dict[int, int]]]
@@ -46,7 +46,10 @@ class _Split(NamedTuple):
 
 
 class RegionTransport:
-    """One per process. Close it before the local transport, which is the caller's."""
+    """Routes shard operations to local and remote stores.
+
+    Each process has one instance. Close it before the local transport, which the caller owns.
+    """
 
     def __init__(
         self,
@@ -65,20 +68,20 @@ class RegionTransport:
         self._told = asyncio.Event()
         self._cooldowns = Cooldowns()
         self._taking: list[StoreCondition] = []
-        """Stores of other nodes that live and take shards."""
+        """The stores of other live nodes that accept new shards."""
 
     async def close(self) -> None:
-        """Waits for what was left to end by itself."""
+        """Wait for background requests to finish and close the connections to peers."""
         await self._session.close()
 
     def obey(self, conditions: Mapping[int, StoreCondition]) -> None:
-        """What the control plane says of all stores of the region, from now on."""
+        """Apply the control plane's states of all stores in the region."""
         self._own.obey(conditions)
         self._conditions = conditions
         self._choose_taking()
 
     def know_peers(self, peers: Mapping[str, Peer]) -> None:
-        """The nodes of the region that live now, by id. Nobody waits long for an answer of any other from here on."""
+        """Set the region's live nodes, by id. Pending requests to any other node will time out shortly."""
         for node_id in self._links.keys() - peers.keys():
             self._links.pop(node_id).hurry()
         for node_id, peer in peers.items():
@@ -93,7 +96,10 @@ class RegionTransport:
         self._choose_taking()
 
     def _choose_taking(self) -> None:
-        """Before the first word on who lives, all do: a blob must not go without spares because nobody was asked."""
+        """Recompute the remote stores that accept shards.
+
+        Until membership is known, all nodes count as live, so that blobs are not written without redundancy.
+        """
         self._taking = [
             condition
             for number, condition in self._conditions.items()
@@ -104,7 +110,7 @@ class RegionTransport:
         ]
 
     async def know_who_lives(self) -> bool:
-        """Waits a moment for the first word, as a process that has just started has to."""
+        """Wait briefly for the first membership update after startup, and return whether it has arrived."""
         if not self._told.is_set():
             with suppress(TimeoutError):
                 async with asyncio.timeout(self._first_word_seconds):
@@ -112,7 +118,7 @@ class RegionTransport:
         return self._told.is_set()
 
     def _hear(self, node_id: str, store: int | None, worked: bool) -> None:
-        """How a peer does, or one of its stores."""
+        """Record a success or failure of a store, or of the peer itself if `store` is None."""
         name: Hashable = node_id if store is None else store
         if worked:
             self._cooldowns.work(name)
@@ -127,7 +133,10 @@ class RegionTransport:
         return link is None or link.peer.suspect or self._is_cooling(node_id)
 
     async def writable(self, needed_bytes: int, *, fresh: bool = False) -> list[StoreRecord]:
-        """Of other nodes' stores the room is known as they told it last; they look again themselves."""
+        """Return the local and remote stores that can accept a shard.
+
+        Remote free space is as last reported, and each peer checks it again when it receives a write.
+        """
         if self._taking:
             await self.know_who_lives()
         own = await self._own.writable(needed_bytes, fresh=fresh)
@@ -206,7 +215,7 @@ class RegionTransport:
 
 
 class _AwayGroup:
-    """Shards whose stores went away since they were chosen."""
+    """A write group that fails its shards, because their stores became unreachable after they were chosen."""
 
     def __init__(self, failures: Failures) -> None:
         self.indexes = tuple(failures)
@@ -219,11 +228,11 @@ class _AwayGroup:
         return failures
 
     async def discard(self) -> None:
-        """There is nothing."""
+        """Do nothing, because no shard was written."""
 
 
 class _EarlyReadGroup:
-    """Shards of nodes of which this process has not heard yet whether they live."""
+    """A read group for remote shards that waits for the process's first membership update."""
 
     near = False
     suspect = True
@@ -246,4 +255,4 @@ class _EarlyReadGroup:
         return found
 
     def close(self) -> None:
-        """Nothing is kept open."""
+        """Do nothing, because no shard is held open."""
