@@ -1,4 +1,4 @@
-"""Lines of server access logs on their way from the processes that write them to the one that delivers them. Pure."""
+"""Types that carry server access log lines from the processes that write them to the one that delivers them."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 
 class Destination(NamedTuple):
-    """Rows of one destination are delivered in one object."""
+    """The place to which log lines are delivered. Rows with the same destination are combined into one object."""
 
     target_bucket: str
     prefix: str
@@ -16,7 +16,7 @@ class Destination(NamedTuple):
 
 
 class Source(NamedTuple):
-    """Whose requests were logged: the bucket and the tenant that owned it then."""
+    """The bucket whose requests were logged, and the tenant that owned it at the time."""
 
     bucket: str
     owner: str
@@ -24,7 +24,7 @@ class Source(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Lines:
-    """Some lines about one bucket. `text` ends with a line feed."""
+    """A batch of access log lines for one bucket. `text` ends with a line feed."""
 
     destination: Destination
     source: Source

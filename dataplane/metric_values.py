@@ -1,7 +1,8 @@
-"""Counts that reach their file some times a second instead of at every event. Must not know: which metrics there are.
+"""Buffers metric increments and writes them to their file a few times per second.
 
-With several processes, prometheus_client writes every increment to a mapped file, under a lock and after asking for the
-process's id: a tenth of a small request. Here an increment is a line in a list until `keep_writing` adds it up.
+In multiprocess mode, prometheus_client writes every increment to a memory-mapped file, under a lock and after checking
+the process id. That costs a tenth of a small request. Here increments are appended to a list, which `keep_writing` sums
+and flushes.
 """
 
 from __future__ import annotations
@@ -17,14 +18,14 @@ from prometheus_client import values
 WRITE_EVERY_SECONDS = 0.2
 
 _unwritten: list[tuple[Any, float]] | None = None
-"""Increments and whose they are; None while nobody writes them, so that each is written at once."""
+"""The buffered (value, amount) pairs. It is None while no writer runs, and increments are then written directly."""
 
 _wake: Callable[[], None] | None = None
-"""Set while nothing is counted and the writer sleeps: ends its sleep."""
+"""The callback that wakes the writer. It is set only while the writer is waiting for increments."""
 
 
 def defer_increments() -> None:
-    """For metrics made from now on. Without a directory for several processes there is nothing to save."""
+    """Buffer the increments of metrics that are created after this call. Do nothing outside multiprocess mode."""
     written_at_once: Any = values.ValueClass
     if not written_at_once._multiprocess:
         return
@@ -43,7 +44,7 @@ def defer_increments() -> None:
             super().inc(amount)
 
     def value(kind: str, *arguments: Any, **options: Any) -> Any:
-        """Gauges are set more than counted, and the last one who sets them is right: not deferred."""
+        """Create a metric value. Gauges are not buffered, because they are mostly set and the last write wins."""
         return (written_at_once if kind == "gauge" else DeferredValue)(kind, *arguments, **options)
 
     value._multiprocess = True  # type: ignore[attr-defined]
@@ -51,7 +52,7 @@ def defer_increments() -> None:
 
 
 async def keep_writing() -> None:
-    """Runs beside a busy event loop; what is counted until it is cancelled is written."""
+    """Flush buffered increments periodically until cancelled, and once more on cancellation."""
     global _unwritten  # noqa: PLW0603 - one process, one file
     events = _unwritten = []
     try:
@@ -65,7 +66,7 @@ async def keep_writing() -> None:
 
 
 async def _counted(events: list[tuple[Any, float]]) -> None:
-    """Returns once there is something in the list. Any thread may put it there."""
+    """Wait until `events` is not empty. Any thread may append to it."""
     global _wake  # noqa: PLW0603 - one process, one file
     loop, woken = asyncio.get_running_loop(), asyncio.Event()
 
@@ -83,13 +84,13 @@ async def _counted(events: list[tuple[Any, float]]) -> None:
 
 
 def counting(counter: Any) -> Callable[[float], None]:
-    """`counter.inc` without its checks, for what is counted at every request."""
+    """Return a faster `counter.inc` that skips validation, for counters updated on every request."""
     add: Callable[[float], None] = counter._value.inc
     return add
 
 
 def observing(histogram: Any) -> Callable[[float], None]:
-    """`histogram.observe`, likewise."""
+    """Return a faster `histogram.observe` that skips validation, for histograms updated on every request."""
     bounds, add = histogram._upper_bounds, histogram._sum.inc
     buckets = [bucket.inc for bucket in histogram._buckets]
 
@@ -101,7 +102,7 @@ def observing(histogram: Any) -> Callable[[float], None]:
 
 
 def _write(events: list[tuple[Any, float]]) -> None:
-    """Other threads may go on counting meanwhile."""
+    """Sum and write the buffered increments. Other threads may append to the list concurrently."""
     count = len(events)
     sums: defaultdict[Any, float] = defaultdict(float)
     for value, amount in events[:count]:

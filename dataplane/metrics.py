@@ -1,8 +1,8 @@
-"""Every metric of the node, in one place: name, kind, labels, meaning. Must not know: who counts.
+"""Defines all Prometheus metrics of a node.
 
-Names are `anvil_<area>_<what>_<unit>`. Label values come from small fixed sets, never from keys or bucket names.
-`labels(...)` builds a child anew each time: hot paths keep theirs. With PROMETHEUS_MULTIPROC_DIR set before the first
-import the values of all processes are summed on scraping; gauges say how (`multiprocess_mode`).
+Names have the form `anvil_<area>_<what>_<unit>`. Label values come from small fixed sets, never from keys or bucket
+names. `labels(...)` has a cost on every call, so hot paths store the child. If PROMETHEUS_MULTIPROC_DIR is set before
+the first import, a scrape sums the values of all processes. Gauges are combined according to their `multiprocess_mode`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ LATENCY_BUCKETS_SECONDS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0
 
 
 class Definition(NamedTuple):
-    """One line of docs/reference/metrics.md; dashboards and alerts are tested against these names."""
+    """A metric's entry in docs/reference/metrics.md. Dashboards and alerts are tested against these names."""
 
     name: str
     kind: str
@@ -38,7 +38,7 @@ def _counter(name: str, meaning: str, labels: tuple[str, ...] = ()) -> Counter:
 
 
 def counted(counter: Counter) -> int:
-    """What this process has counted so far."""
+    """Return the counter's total in this process, across all labels."""
     totals = (sample for metric in counter.collect() for sample in metric.samples if sample.name.endswith("_total"))
     return round(sum(sample.value for sample in totals))
 

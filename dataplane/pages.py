@@ -1,4 +1,4 @@
-"""What listings answer: one page of objects, versions, uploads or parts, and where the next one begins. Pure values."""
+"""The results of listings: a page of objects, versions, uploads or parts, and the start of the next page."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from dataplane.contracts import Checksum, PartRecord, UploadRecord
 
 @dataclass(frozen=True, slots=True)
 class ListedObject:
-    """A row of a listing; no body, no metadata."""
+    """An object in a listing, without its body or user metadata."""
 
     key: str
     size: int
@@ -39,9 +39,9 @@ class ListedVersion:
 
 @dataclass(frozen=True, slots=True)
 class ObjectPage:
-    """Objects and common prefixes together are at most `limit`, in byte order of UTF-8.
+    """A page of at most `limit` objects and common prefixes in total, in UTF-8 byte order.
 
-    `next_after` is what to pass as `after` for the next page (a key or a common prefix), None at the end.
+    `next_after` is the key or common prefix to pass as `after` for the next page, or None at the end.
     """
 
     objects: tuple[ListedObject, ...]
@@ -55,7 +55,7 @@ class VersionPage:
     prefixes: tuple[str, ...]
     next_key: str | None
     next_version_id: str | None
-    """The last version listed ("" = null); None where `next_key` is a common prefix or the end was reached."""
+    """The id of the last version listed ("" for null), or None at the end or if `next_key` is a common prefix."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,7 @@
-"""What the engine needs from above and around it, as protocols. Pure: names and shapes only.
+"""The protocols through which the engine uses the layers around it.
 
-`control/directory.py` implements `Directory` over Django; `tests/support/doubles/memory_directory.py` in memory.
-`s3gateway/body/reader.py` implements `Body`; `anvil_site/node/` joins them.
+`control/directory.py` implements `Directory` with Django, and `tests/support/doubles/memory_directory.py` in memory.
+`s3gateway/body/reader.py` implements `Body`. `anvil_site/node/` connects them.
 """
 
 from __future__ import annotations
@@ -24,15 +24,15 @@ from dataplane.pages import ObjectPage
 from dataplane.seals import NamedKey
 
 Slice = tuple[int, int | None]
-"""Bytes of an object whose size is not known, as Python slices them: (-5, None) are the last five."""
+"""A byte range of an object of unknown size, with Python's slice semantics: (-5, None) is the last five bytes."""
 FAR = 1 << 62
-"""Beyond the end of every object, and within a `bigint`."""
+"""An offset beyond the end of any object that still fits in a `bigint`."""
 Portion = Slice | int
-"""What is wanted of an object: some bytes, or one part by its place among those that the object has, from 1."""
+"""The requested portion of an object: a byte range, or the 1-based position of one of its parts."""
 
 
 class Digest(Protocol):
-    """A running hash. `parallel` says: worth a worker thread (MD5, SHA); else it is fed on the loop (CRCs)."""
+    """An incremental hash. `parallel` ones (MD5, SHA) run in a thread, and the others (CRCs) on the event loop."""
 
     parallel: bool
 
@@ -40,7 +40,7 @@ class Digest(Protocol):
 
 
 class BodyDigests(Protocol):
-    """What is known of a body after its last byte was verified."""
+    """The MD5 and checksum of a body, available once all of it has been verified."""
 
     @property
     def md5_hex(self) -> str: ...
@@ -50,17 +50,17 @@ class BodyDigests(Protocol):
 
 
 class Body(Protocol):
-    """A request body after de-framing: plain bytes, in order, once.
+    """A request body without its transfer framing, which can be read once, in order.
 
-    `pieces()` raises a `DomainError` where framing, length or a chunk signature is wrong: nothing may be
-    committed then. The consumer feeds every byte, in order, to every digest of `digests` (in threads where
-    `parallel`), then calls `finish()`, which compares with all that the client announced and raises
-    `BadDigest`, `ChecksumMismatch` or `IncompleteBody`.
+    `pieces()` raises a `DomainError` if the framing, the length or a chunk signature is wrong, and nothing may then be
+    committed. The consumer feeds every byte, in order, to each of `digests` (in threads if `parallel`) and then calls
+    `finish()`. That checks all values that the client declared, and raises `BadDigest`, `ChecksumMismatch` or
+    `IncompleteBody`.
     """
 
     @property
     def length(self) -> int | None:
-        """Plain length in bytes if announced."""
+        """The decoded length in bytes, or None if the client did not declare it."""
         ...
 
     @property
@@ -73,34 +73,34 @@ class Body(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class AccountCall:
-    """A request of IAM's or STS's, whose signature was verified."""
+    """An IAM or STS request whose signature, if any, has been verified."""
 
     service: str
-    """`iam` or `sts`."""
+    """The service name, `iam` or `sts`."""
     parameters: Mapping[str, str]
-    """As the query protocol has them, `Action` among them."""
+    """The parameters in the form of the AWS Query protocol, including `Action`."""
     principal: Principal | None
-    """None: nobody signed it."""
+    """The principal that signed the request, or None if it is unsigned."""
     values: Callable[[str], Any]
-    """What the request has for the condition keys of policies."""
+    """A function that returns the request's value for a policy condition key."""
     now_seconds: float
     request_id: str
 
 
 class Accounts(Protocol):
-    """IAM and STS: `control/iam/` implements them, `s3gateway/iam/` speaks their protocol."""
+    """The IAM and STS actions. `control/iam/` implements them, and `s3gateway/iam/` handles their wire protocol."""
 
     async def answer(self, call: AccountCall) -> Mapping[str, Any] | None:
-        """The result's elements by name: texts, numbers, flags, moments, lists and mappings of them. None: it has no
-        result.
+        """Perform an action and return the elements of its result by name, or None if it has no result.
 
-        Raises `UnknownAction` and whatever the action refuses with.
+        Values are strings, numbers, booleans, datetimes, and lists and mappings of those. Raises `UnknownAction` or the
+        action's own errors.
         """
         ...
 
 
 class ObjectLister(Protocol):
-    """`ObjectStore` is one."""
+    """A source of object listings, such as `ObjectStore`."""
 
     async def list_objects(
         self, bucket: BucketRecord, *, prefix: str = "", delimiter: str = "", after: str = "", limit: int = 1000
@@ -108,10 +108,10 @@ class ObjectLister(Protocol):
 
 
 class Directory(Protocol):
-    """The global rows the data plane asks for, cached and bounded; stale for a second at most.
+    """The data plane's access to the global database, through a bounded cache that is at most a second stale.
 
-    The `cached_*` methods never block and return None where nothing fresh is cached: the hot path tries
-    them first and awaits the others only on a miss.
+    The `cached_*` methods never block, and return None if there is no fresh entry. The hot path tries them first and
+    awaits the others only on a miss.
     """
 
     def cached_credential(self, access_key: str) -> Credential | None: ...
@@ -119,9 +119,9 @@ class Directory(Protocol):
     async def credential(self, access_key: str) -> Credential | None: ...
 
     async def session(self, access_key: str, token: str) -> Credential | None:
-        """A temporary credential by its session token, also one that has expired. None: what it stands for is gone.
+        """Return the temporary credential for a session token, even if it has expired.
 
-        Raises `InvalidToken`.
+        Return None if its underlying identity no longer exists. Raises `InvalidToken`.
         """
         ...
 
@@ -132,7 +132,7 @@ class Directory(Protocol):
     async def list_buckets(
         self, tenant_id: int, *, prefix: str = "", after: str = "", limit: int = 1000
     ) -> list[BucketRecord]:
-        """Buckets of a tenant in byte order of their names, those after `after`."""
+        """Return a page of the tenant's buckets after `after`, in byte order of their names."""
         ...
 
     async def create_bucket(
@@ -145,78 +145,85 @@ class Directory(Protocol):
         documents: Mapping[DocumentKind, str] = NOTHING_SAID,
         actor: str,
     ) -> BucketRecord:
-        """Claims the global name and makes the regional state; idempotent after a crash. It has its configuration
-        documents from the first moment.
+        """Claim the bucket's global name and create its regional state. This can be retried after a crash.
 
-        Raises `BucketAlreadyExists`, `BucketAlreadyOwnedByYou`, `TooManyBuckets`.
+        The bucket has its configuration `documents` from the start. Raises `BucketAlreadyExists`,
+        `BucketAlreadyOwnedByYou` or `TooManyBuckets`.
         """
         ...
 
     async def delete_bucket(self, bucket: BucketRecord, *, actor: str) -> None:
-        """Raises `BucketNotEmpty`, `NoSuchBucket`."""
+        """Delete an empty bucket. Raises `BucketNotEmpty` or `NoSuchBucket`."""
         ...
 
     async def find_tenants(self, names: Collection[str]) -> Mapping[str, str]:
-        """By what they were asked for, a name or an email address: the names of those tenants that there are."""
+        """Map each given tenant name or email address to the tenant's name. Unknown ones are omitted."""
         ...
 
     async def set_public_read(self, bucket: BucketRecord, *, allowed: bool, actor: str) -> BucketRecord: ...
 
     async def enable_object_lock(self, bucket: BucketRecord, *, actor: str) -> BucketRecord:
-        """Says of a bucket what its region has enabled already."""
+        """Record in the global database that the bucket's region has enabled Object Lock."""
         ...
 
     async def audit(
         self, bucket: BucketRecord, key: str, action: str, after: Mapping[str, object], *, actor: str
     ) -> None:
-        """For a change in the region's database, after it was made."""
+        """Write an audit record for a change that has been committed in the regional database."""
         ...
 
     async def document(self, bucket: BucketRecord, kind: DocumentKind) -> str | None:
-        """A configuration document in its stored form, None where there is none. Nothing is asked for one that
-        `bucket.documents` does not name."""
+        """Return a configuration document in its stored form, or None.
+
+        No query is made for a kind that is not in `bucket.documents`.
+        """
         ...
 
     async def read_document(self, bucket: BucketRecord, kind: DocumentKind, name: str = "") -> str | None:
-        """As it is now, past every cache: for who asks to see what was just put. `name`: of one among several."""
+        """Return a document, bypassing all caches, so that a client can read back what it just wrote.
+
+        `name` selects one document of a kind that has several.
+        """
         ...
 
     async def list_documents(
         self, bucket: BucketRecord, kind: DocumentKind, *, after: str = "", limit: int = 100
     ) -> list[tuple[str, str]]:
-        """(name, text) of the documents of a kind that has several, in the order of their names."""
+        """Return (name, text) for the documents of a kind that has several, ordered by name."""
         ...
 
     async def put_document(
         self, bucket: BucketRecord, kind: DocumentKind, text: str | None, *, name: str = "", actor: str
     ) -> None:
-        """None takes it away. The document is kept as it is given: check it before.
+        """Store a configuration document, or delete it if `text` is None. The caller must validate it.
 
-        Raises `NoSuchBucket`, `TooManyDocuments`.
+        Raises `NoSuchBucket` or `TooManyDocuments`.
         """
         ...
 
     async def change_document(
         self, bucket: BucketRecord, kind: DocumentKind, new_text: Callable[[str | None], str | None], *, actor: str
     ) -> None:
-        """As `put_document`, of what `new_text` makes of the present one, in another thread: no change is lost between
-        reading and writing. Raises what `new_text` does."""
+        """Atomically replace a document with `new_text(current)`, so that no concurrent change is lost.
+
+        `new_text` runs in another thread. Raises its errors and those of `put_document`.
+        """
         ...
 
     async def encryption_key(self, tenant_id: int, reference: str) -> NamedKey | None:
-        """A tenant's key by its id or its name, also a disabled one."""
+        """Return a tenant's encryption key by id or name, even if it is disabled, or None."""
         ...
 
     async def ensure_encryption_key(self, tenant_id: int, name: str, *, actor: str) -> NamedKey | None:
-        """The tenant's key of this name, made now if there is none. None where the tenant is gone."""
+        """Return the tenant's encryption key of this name, creating it if needed, or None if the tenant is gone."""
         ...
 
 
 class WebhookDesk(Protocol):
-    """Where who configures event notifications asks for webhooks, and leaves a first message."""
+    """The webhook and remote operations needed to configure a bucket's notifications and replication."""
 
     async def ids(self, bucket: BucketRecord) -> Mapping[str, int]:
-        """Of the webhooks of the bucket's tenant, by name; without those that are switched off."""
+        """Return the ids of the enabled webhooks of the bucket's tenant, by name."""
         ...
 
     async def remotes(self, bucket: BucketRecord) -> Mapping[str, int]:
@@ -224,30 +231,32 @@ class WebhookDesk(Protocol):
         ...
 
     async def replicate_existing(self, bucket: BucketRecord, *, verify: bool) -> None:
-        """Start the scan for versions that wait. `verify` also checks the replicas of completed versions."""
+        """Start a scan for versions that await replication. `verify` also checks the replicas of completed ones."""
         ...
 
     async def now(self) -> datetime:
-        """The clock by which events are dated."""
+        """Return the time on the clock that dates events."""
         ...
 
     async def settle(self) -> None:
-        """Returns when all that has happened was made into messages by the configurations of now, mostly within a
-        second; or after some seconds in any case."""
+        """Wait until all past events have been turned into messages under the current configurations.
+
+        This usually takes less than a second, and gives up after a few seconds.
+        """
         ...
 
     async def send(self, webhook_ids: Collection[int], name: str, message: Mapping[str, object]) -> None:
-        """Returns when it is sure that the message will be sent. `name` is new for each message."""
+        """Durably queue a message for the given webhooks. `name` must be unique to the message."""
         ...
 
 
 class RegionalBuckets(Protocol):
-    """The regional half of a bucket's life, as the directory needs it; implemented by `dataplane.metadata`."""
+    """The regional steps of creating and deleting a bucket, implemented by `dataplane.metadata` for the directory."""
 
     def ensure(self, bucket_id: int, *, versioning: Versioning, object_lock: bool) -> None:
-        """Makes the state row if it is not there. Synchronous, own transaction, idempotent."""
+        """Create the bucket's state row unless it exists. This is idempotent and uses its own transaction."""
         ...
 
     def retire(self, bucket_id: int) -> bool:
-        """Marks the bucket deleted if it is empty (and no writer can slip in); False where it is not empty."""
+        """Mark an empty bucket deleted, excluding concurrent writers. Return False if it is not empty."""
         ...

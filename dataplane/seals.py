@@ -1,6 +1,6 @@
-"""Keys that objects are sealed with besides the server's, as they cross package borders: frozen and slotted.
+"""Value types for the SSE-C and SSE-KMS keys that protect objects in addition to the server key.
 
-Pure: no I/O, no clock, no cryptography (`dataplane.crypto.object_keys` has that).
+The cryptography is in `dataplane.crypto.object_keys`.
 """
 
 from __future__ import annotations
@@ -11,53 +11,53 @@ from dataclasses import dataclass, field
 
 
 class SealKind(enum.StrEnum):
-    """Whose key is needed to read an object, besides the server's. Stored; never rename."""
+    """The kind of key that reading an object requires besides the server key. Values are stored: never rename them."""
 
     CUSTOMER = "customer"
-    """SSE-C: the client brings the key with every request."""
+    """SSE-C, in which the client sends the key with every request."""
     KMS = "aws:kms"
     KMS_DSSE = "aws:kms:dsse"
 
 
 @dataclass(frozen=True, slots=True)
 class CustomerKey:
-    """What a client brings with each request (SSE-C). Never stored, never logged."""
+    """The SSE-C key that a client sends with each request. It is never stored or logged."""
 
     key: bytes = field(repr=False)
-    """32 bytes."""
+    """The 32-byte key."""
     md5: str = field(repr=False)
-    """As on the wire: base64."""
+    """The MD5 of the key in base64, as on the wire."""
 
 
 @dataclass(frozen=True, slots=True)
 class NamedKey:
-    """A tenant's key for SSE-KMS, in clear: memory only, never logged."""
+    """A tenant's SSE-KMS key in plaintext. It is held only in memory and never logged."""
 
     id: str
     name: str
     tenant_id: int
     enabled: bool
     current: str
-    """The version that wraps from now on; every other one still unwraps."""
+    """The key version that wraps new object keys. All other versions can still unwrap."""
     versions: Mapping[str, bytes] = field(repr=False)
 
 
 @dataclass(frozen=True, slots=True)
 class ObjectSeal:
-    """An object whose bytes have a layer of encryption under a key of its own, kept by a customer or a named key.
+    """The encryption metadata of an SSE-C or SSE-KMS object, whose data is encrypted with its own object key.
 
-    `wrapped_key` is the object's key, wrapped by its holder's and sealed again by server key `server_key_id`. The last
-    two fields are never stored: they are there once the holder's key was.
+    `wrapped_key` is the object key, wrapped by the customer key or named key and again by the server key
+    `server_key_id`. `object_key` and `customer_key_md5` are never stored. They are set once the seal has been opened.
     """
 
     kind: SealKind
     server_key_id: str
     wrapped_key: bytes = field(repr=False)
     holder_key: str = ""
-    """ARN of the named key; "" for a customer's."""
+    """The ARN of the named key, or "" for a customer key."""
     holder_key_version: str = ""
     context: str = ""
-    """The encryption context of SSE-KMS: the header's JSON, which the wrapped key is bound to."""
+    """The SSE-KMS encryption context, as the JSON from the header. The wrapped key is bound to it."""
     bucket_key: bool = False
     object_key: bytes = field(default=b"", repr=False)
     customer_key_md5: str = field(default="", repr=False)

@@ -1,7 +1,7 @@
-"""What an administrator allows a tenant: how much it may keep, how fast it may ask. Pure values.
+"""Value types for the storage quotas and rate limits that an administrator sets for a tenant.
 
-They travel with the cached bucket and principal, so that asking for them costs nothing; a bucket has its tenant's rates
-too, for those who ask without a name. None is, everywhere: without a bound.
+They are part of the cached bucket and principal, so checking them needs no query. A bucket also carries its tenant's
+rates, for anonymous requests. None means unlimited, unless a field states otherwise.
 """
 
 from __future__ import annotations
@@ -10,16 +10,16 @@ from dataclasses import dataclass
 from typing import Final
 
 MOST_BURST_SECONDS: Final = 60
-"""What a burst may be at the most, in seconds of the rate: who was silent for so long is forgotten."""
+"""The maximum burst, in seconds of the rate. The state of a tenant that is idle for this long is discarded."""
 
 
 @dataclass(frozen=True, slots=True)
 class Quota:
-    """Of one bucket, or of all buckets of a tenant in a region."""
+    """The storage quota of one bucket, or of all of a tenant's buckets in a region."""
 
     bytes: int | None = None
     objects: int | None = None
-    """Versions and delete markers."""
+    """The maximum number of versions, including delete markers."""
 
 
 UNLIMITED = Quota()
@@ -27,7 +27,7 @@ UNLIMITED = Quota()
 
 @dataclass(frozen=True, slots=True)
 class Quotas:
-    """Those that a write to a bucket must keep, both of them."""
+    """The bucket quota and the tenant quota, both of which a write must respect."""
 
     bucket: Quota = UNLIMITED
     tenant: Quota = UNLIMITED
@@ -35,11 +35,11 @@ class Quotas:
 
 @dataclass(frozen=True, slots=True)
 class Rates:
-    """Of a tenant on a whole node; each worker keeps to its part."""
+    """The rate limits of a tenant on one node. Each worker enforces its share."""
 
     requests_per_second: int | None = None
     request_burst: int | None = None
-    """How many may come at once after a pause; None: those of a second."""
+    """The number of requests allowed at once after an idle period. None means one second's worth."""
     parallel_requests: int | None = None
     upload_bytes_per_second: int | None = None
     download_bytes_per_second: int | None = None
@@ -47,7 +47,7 @@ class Rates:
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """What quotas count, now: versions with delete markers, and all bytes, those of unfinished uploads too."""
+    """The current usage that counts against quotas, including delete markers and the parts of open uploads."""
 
     objects: int
     bytes: int

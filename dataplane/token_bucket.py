@@ -1,14 +1,14 @@
-"""A rate as a bucket of tokens. Pure: the time is handed in, and what to wait comes back.
+"""A token bucket rate limiter. The caller passes in the time and does any waiting.
 
-Who takes more than is there leaves a debt and is told how long to wait for it to be paid back, so a piece may be larger
-than the bucket; or he only tries, and gets nothing. Must not know: what a token stands for.
+`take` can overdraw the bucket and returns the time until the debt is repaid, so a request may exceed the bucket's
+capacity. `try_take` takes nothing if there are too few tokens.
 """
 
 from __future__ import annotations
 
 
 class TokenBucket:
-    """`per_second` tokens flow in; at most `burst_seconds` of them are saved up."""
+    """A token bucket that refills at `per_second` and holds at most `burst_seconds` worth of tokens."""
 
     def __init__(self, per_second: float, now: float, *, burst_seconds: float = 1.0) -> None:
         self._require(per_second)
@@ -24,14 +24,14 @@ class TokenBucket:
         return self._per_second
 
     def set_rate(self, per_second: float, now: float) -> None:
-        """From `now` on; a debt stays."""
+        """Change the rate from `now` onward. Any existing debt remains."""
         self._require(per_second)
         self._flow(now)
         self._per_second = per_second
         self._tokens = min(self._tokens, per_second * self._burst_seconds)
 
     def take(self, tokens: float, now: float) -> float:
-        """Takes `tokens`; how many seconds to wait before they may be used. `now` never falls."""
+        """Take `tokens` and return the seconds to wait before using them. `now` must be monotonic."""
         if tokens < 0:
             raise ValueError(f"{tokens} tokens cannot be taken")
         self._flow(now)
@@ -39,7 +39,7 @@ class TokenBucket:
         return max(0.0, -self._tokens / self._per_second)
 
     def try_take(self, tokens: float, now: float) -> bool:
-        """Takes `tokens` if they are there."""
+        """Take `tokens` if enough are available, and return whether they were."""
         self._flow(now)
         if tokens > self._tokens:
             return False

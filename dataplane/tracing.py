@@ -1,7 +1,4 @@
-"""Spans of requests, for distributed tracing. By default `tracer` does nothing; a process that exports replaces it.
-
-Must not know: how spans are made, sampled or exported.
-"""
+"""The interface for distributed tracing. The default `tracer` does nothing, and exporting processes replace it."""
 
 from __future__ import annotations
 
@@ -13,45 +10,51 @@ from typing import Any
 Attributes = Mapping[str, str | int]
 
 PARENT = "trace"
-"""In a message to a peer: the span that asks. The first message of a request counts; older versions read none."""
+"""The field of a peer message that carries the parent span.
+
+Only a request's first message counts, and older releases ignore it.
+"""
 
 _NOTHING = nullcontext()
 
 
 class Tracer:
-    """Each call is about the request that the running task serves, and does nothing where there is none."""
+    """A no-op tracer. Its methods refer to the request that the current task serves, and do nothing without one."""
 
     is_on = False
-    """For callers that have more to do than to call this."""
+    """Whether tracing is enabled, so that callers can skip their own preparation if it is not."""
 
     def request(self, name: str, traceparent: str | None) -> AbstractContextManager[object]:
-        """What this node is asked; `traceparent` (W3C) is the caller's span, "" begins a trace, None has no spans."""
+        """Open the span of an incoming request.
+
+        `traceparent` is the caller's W3C trace context. "" starts a new trace, and None disables spans.
+        """
         return _NOTHING
 
     def is_traced(self) -> bool:
-        """For callers whose attributes cost something. Not where the request has ended, nor where it is not sampled."""
+        """Return whether the request is sampled and still running. Check this before computing costly attributes."""
         return False
 
     def describe(self, name: str, attributes: Attributes, *, failed: bool) -> None:
-        """The request, once more is known of it."""
+        """Update the name, attributes and status of the request's span."""
 
     def step(self, name: str, *, drive: str = "", peer: str = "") -> AbstractContextManager[object]:
-        """A part of the request, done by a drive of this node or asked of a peer (its id)."""
+        """Open a child span for work on a local drive, or on the peer with the given id."""
         return _NOTHING
 
     def await_result(self, name: str, future: asyncio.Future[Any]) -> None:
-        """A part that ends with `future`."""
+        """Start a child span that ends when `future` completes."""
 
     def past(self, name: str, seconds: float, attributes: Attributes) -> None:
-        """A part that ends now."""
+        """Record a child span that lasted `seconds` and ends now."""
 
     def parent(self) -> Mapping[str, str]:
-        """What a message to a peer carries, so that its spans belong to this request."""
+        """Return the fields to add to a peer message so that the peer's spans join this request's trace."""
         return {}
 
     def leave(self) -> None:
-        """The running task goes on for others than the request that began it."""
+        """Detach the current task from the request that started it, because it also serves other requests."""
 
 
 tracer = Tracer()
-"""Of this process. Read it as `tracing.tracer`: it is replaced."""
+"""The tracer of this process. Always access it as `tracing.tracer`, because it can be replaced."""

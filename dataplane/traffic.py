@@ -1,6 +1,7 @@
-"""What requests are counted by for the charts: how many, errors, bytes, and how long they took, in fixed classes.
+"""Counts requests, errors, bytes and latencies for the console's charts.
 
-Sums of two processes or two periods are the sums of their numbers, percentiles included. Pure.
+Latencies use fixed histogram bins, so the counts of different processes or periods can be added and still give
+percentiles.
 """
 
 from __future__ import annotations
@@ -12,10 +13,15 @@ from typing import Any, Final, NamedTuple
 from dataplane.contracts import BucketRecord
 
 LATENCY_SECONDS: Final = tuple(0.0005 * 2 ** (step / 2) for step in range(36))
-"""Upper ends of the classes: half a millisecond to a minute and a half, each 1.4 times the one before. Stored rows
-depend on them: more may follow at the end, none may change."""
+"""The upper bounds of the latency bins, from 0.5 ms to about 90 s, each 1.4 times the previous one.
+
+Stored rows depend on them, so bins may be appended but never changed.
+"""
 OWNERS_LIMIT: Final = 10_000
-"""Buckets counted apart between two writes of a process. Requests to further ones count for their tenants only."""
+"""The maximum number of buckets that a process counts separately between flushes.
+
+Requests to further buckets are attributed only to their tenants.
+"""
 
 REGION: Final = "region"
 
@@ -33,7 +39,7 @@ def node_subject(node_id: str) -> str:
 
 
 class Tally:
-    """Sums of requests."""
+    """The totals of a set of requests."""
 
     __slots__ = ("client_errors", "latencies", "received_bytes", "requests", "sent_bytes", "server_errors")
 
@@ -41,7 +47,7 @@ class Tally:
         self.requests = self.client_errors = self.server_errors = 0
         self.received_bytes = self.sent_bytes = 0
         self.latencies = [0] * (len(LATENCY_SECONDS) + 1)
-        """Requests by class; the last one has no upper end."""
+        """The number of requests per latency bin. The last bin has no upper bound."""
 
     def add(self, other: Tally) -> None:
         self.requests += other.requests
@@ -53,22 +59,22 @@ class Tally:
 
 
 class _Owner(NamedTuple):
-    """Whom a request counts for; 0 where there is none."""
+    """The bucket and tenant to which a request is attributed. An id of 0 means none."""
 
     bucket_id: int
     tenant_id: int
 
 
 class Traffic:
-    """Counts the requests of one process until they are taken. Not for several threads."""
+    """Accumulates the request counts of one process until `take` collects them. It is not thread-safe."""
 
     def __init__(self, begun: Callable[[], None]) -> None:
-        """`begun` is called at the first request since the last were taken."""
+        """Create the counter. `begun` is called on the first request after each `take`."""
         self._begun = begun
         self._tallies: dict[int, tuple[_Owner, Tally]] = {}
-        """By bucket, or by tenant (negative) where there is none."""
+        """The tallies, keyed by bucket id, or by negated tenant id for requests without a bucket."""
         self.watcher: Callable[[Mapping[str, Any]], None] | None = None
-        """Is given each request as the access log has it, while somebody watches them live."""
+        """A callback that receives each request's access log record while a live trace is active."""
 
     def count(
         self,
@@ -80,7 +86,10 @@ class Traffic:
         received_bytes: int,
         sent_bytes: int,
     ) -> None:
-        """At every request: `tenant_id` is the caller's, where there is no bucket; `code` as the metrics have it."""
+        """Count one request.
+
+        `tenant_id` is the caller's tenant, used if there is no bucket. `code` is the status label of the metrics.
+        """
         found = self._tallies.get(-tenant_id if bucket is None else bucket.id)
         tally = self._open(bucket, tenant_id) if found is None else found[1]
         tally.requests += 1
@@ -102,7 +111,7 @@ class Traffic:
         return self._tallies.setdefault(owner.bucket_id or -owner.tenant_id, (owner, Tally()))[1]
 
     def take(self, node_id: str) -> dict[str, Tally]:
-        """What was counted since the last time, by subject: the region, the node, tenants and buckets."""
+        """Return and reset the counts, keyed by subject: the region, the node, tenants and buckets."""
         tallies, self._tallies = self._tallies, {}
         sums: dict[str, Tally] = {}
         for owner, tally in tallies.values():
@@ -117,7 +126,7 @@ class Traffic:
 
 
 def percentile(latencies: Sequence[float], share: float) -> float | None:
-    """The seconds within which `share` of the requests were over, at most a class too much; None without any."""
+    """Return the `share` quantile of a latency histogram in seconds, accurate to one bin, or None if it is empty."""
     left = share * sum(latencies)
     if not left:
         return None
