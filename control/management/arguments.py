@@ -82,7 +82,7 @@ def add_limit(parser: ArgumentParser, *, default: int = LIST_LIMIT) -> None:
 
 
 def limit(text: str) -> int:
-    """An argparse type."""
+    """Parse the `--limit` argument, raising ValueError if it is out of range."""
     number = int(text)
     if not 1 <= number <= LIST_LIMIT_CEILING:
         raise ValueError(text)
@@ -90,7 +90,10 @@ def limit(text: str) -> int:
 
 
 def add_allowances(parser: ArgumentParser, fields: Mapping[str, str]) -> None:
-    """An option for each of the bounds, by what it is for. One that is left out stays as it is."""
+    """Add `--none` and an option for each limit in `fields`, which maps field names to help texts.
+
+    A limit whose option is omitted is left unchanged.
+    """
     parser.add_argument("--none", action="store_true", help="remove all limits")
     for field, meaning in fields.items():
         is_size = "bytes" in field
@@ -104,7 +107,10 @@ def add_allowances(parser: ArgumentParser, fields: Mapping[str, str]) -> None:
 
 
 def allowances_of(parser_options: Mapping[str, Any], fields: Mapping[str, str]) -> Changes:
-    """Raises `InvalidArgument` where none is given, or `--none` beside another."""
+    """Return the limit changes that the options specify.
+
+    Raises `InvalidArgument` if there are none, or if `--none` is combined with a limit.
+    """
     given = {field: parser_options[field] for field in fields if parser_options[field] is not None}
     if parser_options["none"] == bool(given):
         options = ", ".join(map(_option, fields))

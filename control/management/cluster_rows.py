@@ -1,4 +1,4 @@
-"""What commands and the REST API say of nodes and of the cluster: plain values by name."""
+"""Formats node and cluster status as dictionaries for the commands and the REST API."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def node_row(node: NodeStatus) -> dict[str, Any]:
 
 
 def healing_row(healing: Healing) -> dict[str, Any]:
-    """Shards, but where the name says otherwise."""
+    """Describe the progress of healing. Counts are in shards unless the field name gives another unit."""
     return {
         "paused": healing.pause is not None,
         "missing": healing.shards(RepairReason.MISSING, RepairReason.OWED),
@@ -52,7 +52,7 @@ def healing_row(healing: Healing) -> dict[str, Any]:
 
 
 def redundancy_row(found: Redundancy) -> dict[str, Any]:
-    """Objects and parts; each number is part of the one before."""
+    """Return the counts of objects and parts that lack shards. Each count is included in the previous one."""
     return {
         "degraded": found.short.degraded,
         "no_redundancy": found.short.no_redundancy,

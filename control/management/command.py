@@ -1,4 +1,4 @@
-"""What all of Anvil's commands have in common: how they speak on the command line."""
+"""The base class of all Anvil commands, which standardizes usage text, output escaping and error reporting."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The base of the administrator's commands: formats, exit codes, who is asking.
+"""The base class of the administrative commands, with output formats, exit codes and audit attribution.
 
-Data goes to stdout, as a table for people or JSON for programs; errors go to stderr. Exit 0: done; 1: failed (refused,
-not found, database away); 2: the command line itself is wrong.
+Data goes to stdout as a table or as JSON, and errors go to stderr. The exit code is 0 on success, 1 on failure
+(rejected, not found or database unavailable) and 2 for an invalid command line.
 """
 
 from __future__ import annotations
@@ -25,16 +25,19 @@ from dataplane.errors import BadInput, DomainError
 FAILED = 1
 USAGE = 2
 LIST_LIMIT_CEILING = 100_000
-"""Rows of a list at once."""
+"""The maximum number of rows that one list command can return."""
 
 Row = Mapping[str, Any]
 
 
 class ControlCommand(AnvilCommand, ABC):
-    """Subclasses say their arguments in `arguments` and do their work in `run`, printing with `show` or `list`."""
+    """The base class of administrative commands.
+
+    Subclasses declare arguments in `arguments`, implement `run`, and print with `show` or `list`.
+    """
 
     changes_things = False
-    """True adds --reason and --request-id, which go to the audit trail."""
+    """Whether the command modifies state. If so, it accepts --reason and --request-id for the audit trail."""
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--format", choices=("table", "json", "jsonl"), default="table", help="default: table")
@@ -44,11 +47,11 @@ class ControlCommand(AnvilCommand, ABC):
         self.arguments(parser)
 
     def arguments(self, parser: ArgumentParser) -> None:
-        """Adds the command's own arguments."""
+        """Add the arguments specific to this command."""
 
     @abstractmethod
     def run(self, **options: Any) -> None:
-        """Does the work with the parsed arguments."""
+        """Run the command with the parsed arguments."""
 
     def handle(self, *_: Any, **options: Any) -> None:
         self._format = options["format"]
@@ -65,14 +68,14 @@ class ControlCommand(AnvilCommand, ABC):
         return Origin(f"command:{_system_user()}", options["reason"], options["request_id"])
 
     def show(self, row: Row) -> None:
-        """One thing: a JSON object, or a table of its fields."""
+        """Print one record as a JSON object or as a table of its fields."""
         if self._format == "table":
             self._write_table(["field", "value"], [[name, _text(value)] for name, value in row.items()])
         else:
             self._write_json(row)
 
     def list(self, rows: Sequence[Row], *, columns: Sequence[str]) -> None:
-        """Many things: a JSON array, one JSON object a line, or a table with a header even when there is none."""
+        """Print records as a JSON array, JSON Lines or a table. An empty table still has its header."""
         if self._format == "json":
             self._write_json(list(rows))
         elif self._format == "jsonl":
@@ -90,9 +93,9 @@ class ControlCommand(AnvilCommand, ABC):
         columns: Sequence[str],
         following: tuple[str, str] | None = None,
     ) -> None:
-        """The first rows of a query, and a word on stderr where there are more.
+        """Print the first `limit` rows of a query, with a note on stderr if there are more.
 
-        `following`: the option that takes the last row's value of a field and shows what comes next.
+        `following` is the pagination option and the field of the last row to pass to it.
         """
         rows = [row_of(each) for each in found[: limit + 1]]
         self.list(rows[:limit], columns=columns)
@@ -115,7 +118,7 @@ class ControlCommand(AnvilCommand, ABC):
 
 
 def true_or_false(text: str) -> bool:
-    """An argparse type. Raises ValueError, which argparse turns into a usage error."""
+    """Parse a boolean argument. Raises ValueError, which argparse turns into a usage error."""
     match text.lower():
         case "true" | "yes" | "on" | "1":
             return True

@@ -1,4 +1,4 @@
-"""Arguments of the commands for relationships, and how they show an answer."""
+"""Shared arguments and result formatting for the relationship commands."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def add_context(parser: ArgumentParser) -> None:
 
 
 def question_of(text: str, context: Mapping[str, Any]) -> Question:
-    """Raises `InvalidArgument`."""
+    """Parse a permission check written in relationship syntax. Raises `InvalidArgument` if it is malformed."""
     from dataplane.authz.questions import Question
     from dataplane.authz.relationship import parse_relationship
 

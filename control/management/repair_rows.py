@@ -1,4 +1,4 @@
-"""What commands and the REST API say of the state of repair: plain values by name."""
+"""Formats repair status as dictionaries for the commands and the REST API."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the administrator's commands print of each kind of row. Never a secret."""
+"""Formats model instances for the output of the administrative commands. Secrets are never included."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def region_row(region: Region) -> dict[str, Any]:
 
 
 def store_row(store: Store, health: StoreHealth | None = None) -> dict[str, Any]:
-    """Describe a store. A list passes one `health` for all its rows."""
+    """Describe a store. When listing stores, pass the same `health` for all rows."""
     return {
         "number": store.number,
         "region": store.region.name,

@@ -1,10 +1,10 @@
-"""How commands are spelled. Loads nothing: `anvil --help` needs no more."""
+"""Maps Django command names to `anvil` subcommands. The module imports nothing, so that `anvil --help` stays fast."""
 
 from __future__ import annotations
 
 SHORT_NAMES = {"anvil_serve": "serve"}
 OWN_NOUNS = ("backup", "cluster", "debug", "import", "index", "relation", "repair")
-"""Spelled without `admin`."""
+"""The command groups that are invoked without the `admin` prefix."""
 NEWER_WORDS = {
     "policies_check": "policy check",
     "policies_explain": "policy explain",
@@ -16,7 +16,7 @@ NEWER_WORDS = {
         for verb in ("create", "delete", "disable", "enable", "list", "rotate")
     },
 }
-"""Commands that are called as the console and the REST API call their things. Their first names go on as aliases."""
+"""The commands renamed to match the terms of the console and the REST API. Their original names remain as aliases."""
 
 _NAMED_BY = {
     "apps": "--app-name",
@@ -33,11 +33,11 @@ _NAMED_BY = {
     "users": "--username",
     "webhooks": "--webhook-name",
 }
-"""The option that names the thing a command is about, by its noun or where it differs by the command."""
+"""The option that identifies a command's target, by command group or, for exceptions, by command."""
 
 
 def with_name(arguments: list[str]) -> list[str]:
-    """`buckets_show photos` is `buckets_show --bucket photos`."""
+    """Turn a positional name into its option: `buckets_show photos` becomes `buckets_show --bucket photos`."""
     match arguments:
         case [command, name, *rest] if not name.startswith("-") and not command.endswith(("_list", "_replace")):
             option = _NAMED_BY.get(command) or _NAMED_BY.get(command.partition("_")[0])
@@ -46,7 +46,7 @@ def with_name(arguments: list[str]) -> list[str]:
 
 
 def spelled(name: str) -> str:
-    """`regions_create` as the `anvil` command takes it: `anvil admin regions create`."""
+    """Return the `anvil` command line for a Django command: `regions_create` becomes `anvil admin regions create`."""
     if name in SHORT_NAMES:
         return f"anvil {SHORT_NAMES[name]}"
     if name in NEWER_WORDS:

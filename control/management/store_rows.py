@@ -1,4 +1,4 @@
-"""What commands and the REST API say of a store's health and of the embedded database."""
+"""Formats store health and the status of the embedded database for the commands and the REST API."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from dataplane.shards.store_health import FaultReason
 
 
 class StoreHealth:
-    """Describes any number of stores from one look at the cluster's members and at the embedded database."""
+    """A source of store health that reads cluster membership and the embedded database's status only once."""
 
     @cached_property
     def _down(self) -> frozenset[str]:

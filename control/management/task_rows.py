@@ -1,4 +1,4 @@
-"""What commands print of tasks and leases."""
+"""Formats tasks and leases for command output."""
 
 from __future__ import annotations
 

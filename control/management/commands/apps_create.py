@@ -1,4 +1,4 @@
-"""Makes an app and prints its client id and secret: the only time the secret can be seen."""
+"""Creates an app and prints its client ID and secret. The secret is shown only once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Deletes an app with its credentials and grants; they end within a second."""
+"""Deletes an app with its credentials and grants, which stop working within a second."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Stops an app's credentials within a second; they and its grants stay."""
+"""Disables an app within a second, preserving its credentials and grants."""
 
 from __future__ import annotations
 

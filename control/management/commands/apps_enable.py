@@ -1,4 +1,4 @@
-"""Lets an app's credentials be used again."""
+"""Enables an app so that its credentials work again."""
 
 from __future__ import annotations
 

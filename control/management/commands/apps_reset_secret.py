@@ -1,4 +1,4 @@
-"""Gives an app a new secret and prints it once; the old one ends within a second."""
+"""Replaces an app's secret and prints the new one once. The old secret stops working within a second."""
 
 from __future__ import annotations
 

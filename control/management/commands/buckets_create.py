@@ -1,4 +1,4 @@
-"""Makes a bucket for a tenant, in the region of the node whose settings the command runs with."""
+"""Creates a bucket for a tenant, by default in this node's region."""
 
 from __future__ import annotations
 

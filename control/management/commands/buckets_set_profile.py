@@ -1,4 +1,4 @@
-"""Gives a bucket an erasure profile of its own, or leaves it to the stores again."""
+"""Sets a bucket's erasure coding profile, or restores the default, which depends on the number of stores."""
 
 from __future__ import annotations
 

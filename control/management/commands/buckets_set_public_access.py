@@ -1,4 +1,4 @@
-"""Opens a bucket's objects to readers who do not sign, or closes them; everywhere within a second."""
+"""Allows or forbids anonymous reads of a bucket's objects. The change reaches all nodes within a second."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Bounds what a bucket may hold; deletes always work."""
+"""Sets a bucket's quota. A quota never blocks deletes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Lets relationships open a bucket to apps and roles of its tenant, or no longer; everywhere within a second."""
+"""Enables or disables relationship-based access to a bucket for its tenant's apps and roles.
+
+The change reaches all nodes within a second.
+"""
 
 from __future__ import annotations
 

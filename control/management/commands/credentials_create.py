@@ -1,4 +1,4 @@
-"""Gives an app another credential and prints it once: the first half of a rotation without an interruption."""
+"""Adds a credential to an app and prints it once. This is the first step of a rotation without downtime."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Deletes one credential; it ends within a second, the app's others stay valid."""
+"""Deletes a credential, which stops working within a second. The app's other credentials remain valid."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Stops one credential within a second; the app's others stay valid."""
+"""Disables a credential within a second. The app's other credentials remain valid."""
 
 from __future__ import annotations
 

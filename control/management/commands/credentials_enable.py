@@ -1,4 +1,4 @@
-"""Lets one credential be used again."""
+"""Enables a disabled credential."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lists credentials, never their secrets."""
+"""Lists credentials without their secrets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Shows one credential, never its secret."""
+"""Shows a credential without its secret."""
 
 from __future__ import annotations
 

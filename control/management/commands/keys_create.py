@@ -1,4 +1,4 @@
-"""Makes a named encryption key of a tenant, for objects that are written with `aws:kms`."""
+"""Creates a named encryption key for a tenant's `aws:kms` objects."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Deletes a disabled encryption key, and with it every object that it encrypted."""
+"""Deletes a disabled encryption key. All objects encrypted with it become permanently unreadable."""
 
 from __future__ import annotations
 

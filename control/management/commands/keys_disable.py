@@ -1,4 +1,4 @@
-"""Makes what an encryption key encrypted unreadable within a second, until it is enabled again."""
+"""Disables an encryption key. Within a second, its objects become unreadable until it is enabled again."""
 
 from __future__ import annotations
 

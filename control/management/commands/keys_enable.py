@@ -1,4 +1,4 @@
-"""Makes what a disabled encryption key encrypted readable again."""
+"""Enables an encryption key so that its objects can be read again."""
 
 from __future__ import annotations
 

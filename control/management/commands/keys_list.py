@@ -1,4 +1,4 @@
-"""Lists encryption keys, never what they are made of."""
+"""Lists encryption keys without their key material."""
 
 from __future__ import annotations
 

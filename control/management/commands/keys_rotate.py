@@ -1,4 +1,4 @@
-"""Gives an encryption key a new version; what the older ones encrypted stays readable."""
+"""Adds a new version to an encryption key. Objects encrypted with older versions remain readable."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lists the leases of this node's region: who is responsible for what, and until when."""
+"""Lists the job leases in this node's region, with their holders and expiry times."""
 
 from __future__ import annotations
 

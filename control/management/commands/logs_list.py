@@ -1,4 +1,4 @@
-"""Lists what the nodes of the region logged, the newest first."""
+"""Lists the log lines of the region's nodes, newest first."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Empties a node: its stores give their shards to those of others. Doing it again does no harm."""
+"""Drains a node by moving its shards to other nodes. The command is idempotent."""
 
 from __future__ import annotations
 
@@ -65,7 +65,10 @@ class Command(ControlCommand):
         self.show(node_row(cluster_status.node(node_of(options))))
 
     def _is_over(self, node: Node, options: dict[str, Any]) -> bool:
-        """Whether nothing is left to wait for. A database or API that is away for a while does not end the wait."""
+        """Return whether the drain has finished or been cancelled.
+
+        If the database or the Kubernetes API is unavailable, return False so that the wait continues.
+        """
         from control.services import cluster_status
         from control.services.topology import node_life
 
@@ -80,7 +83,7 @@ class Command(ControlCommand):
             return False
 
     def _leaves(self, options: dict[str, Any]) -> bool:
-        """Whether the node is to be drained at all."""
+        """Return whether the node should be drained, taking `--if-scaled-down` into account."""
         from control.services.topology.stateful_sets import is_scaled_down
         from gossip.discovery.kubernetes_api import CannotAsk, KubernetesApi
 

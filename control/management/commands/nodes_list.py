@@ -1,4 +1,4 @@
-"""Lists the nodes of a region, or of all."""
+"""Lists the nodes of one region or of all regions."""
 
 from __future__ import annotations
 

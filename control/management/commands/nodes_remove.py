@@ -1,4 +1,4 @@
-"""Removes a node that was drained. Doing it again does no harm."""
+"""Removes a drained node. The command is idempotent."""
 
 from __future__ import annotations
 

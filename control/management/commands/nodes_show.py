@@ -1,4 +1,4 @@
-"""Shows one node: its state, its stores, and how much is left on them."""
+"""Shows a node's state, its stores and the amount of data on them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Gives an app a right; it holds everywhere within a second. Granting twice does no harm."""
+"""Grants a permission to an app. The command is idempotent and takes effect on all nodes within a second."""
 
 from __future__ import annotations
 

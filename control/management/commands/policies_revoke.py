@@ -1,4 +1,4 @@
-"""Takes a right from an app; it ends everywhere within a second."""
+"""Revokes a permission from an app. The change reaches all nodes within a second."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Makes a region known. Doing it again does no harm, so that deployment scripts may."""
+"""Creates a region. The command is idempotent, so deployment scripts can repeat it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Deletes a region that nothing belongs to any more."""
+"""Deletes a region that has no buckets, nodes, stores or cells."""
 
 from __future__ import annotations
 

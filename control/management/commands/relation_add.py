@@ -1,4 +1,4 @@
-"""Writes relationships; those that are there already are given the caveat and expiration named here."""
+"""Adds relationships, updating the caveat and expiration of those that already exist."""
 
 from __future__ import annotations
 

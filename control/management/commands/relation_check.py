@@ -1,4 +1,4 @@
-"""Says whether somebody has a permission."""
+"""Checks whether a subject has a permission on an object."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lists relationships as they were written."""
+"""Lists stored relationships, without evaluating permissions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lists the objects on which somebody has a permission."""
+"""Lists the objects on which a subject has a permission."""
 
 from __future__ import annotations
 

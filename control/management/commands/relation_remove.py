@@ -1,4 +1,4 @@
-"""Deletes relationships. Those that are not there do no harm."""
+"""Deletes relationships, ignoring those that do not exist."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lists who has a permission on an object."""
+"""Lists the subjects that have a permission on an object."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Names an S3 endpoint elsewhere, to which buckets of a tenant can be replicated."""
+"""Registers a remote S3 endpoint as a replication destination for a tenant's buckets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Deletes what is known of an S3 endpoint elsewhere; nothing there changes."""
+"""Deletes the record of a remote S3 endpoint. Data at the endpoint is not affected."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lists S3 endpoints elsewhere, never their secret keys."""
+"""Lists remote S3 endpoints without their secret keys."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Changes where a remote is, or the keys that are used there."""
+"""Changes the URL, region or credentials of a remote S3 endpoint."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Stops repairs and moves of shards on all nodes of this region."""
+"""Pauses shard repairs and moves on all nodes in this region."""
 
 from __future__ import annotations
 

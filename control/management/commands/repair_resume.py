@@ -1,4 +1,4 @@
-"""Lets repairs and moves of shards go on."""
+"""Resumes shard repairs and moves."""
 
 from __future__ import annotations
 

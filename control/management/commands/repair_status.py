@@ -1,4 +1,4 @@
-"""Shows how redundancy stands as far as it is known: stores, passes over them, repairs, what needs a person."""
+"""Shows the last known state of stores, scans and repairs, and any problems that need an operator."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Replicates what a bucket has already."""
+"""Starts replicating the existing objects of a bucket."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Shows how far the replication of a bucket is."""
+"""Shows the replication progress of a bucket."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lists the stores of a region, or of all."""
+"""Lists the stores of one region or of all regions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Empties a store for good: its shards move to others. Doing it again does no harm."""
+"""Decommissions a store by moving its shards to other stores. The command is idempotent."""
 
 from __future__ import annotations
 

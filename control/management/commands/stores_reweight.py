@@ -1,4 +1,4 @@
-"""Gives a store a larger or smaller part of all shards."""
+"""Sets a store's placement weight, which determines its share of the shards."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Keeps new shards off a store, or lets it take them again."""
+"""Sets or clears a store's read-only flag. A read-only store accepts no new shards."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Throws background tasks away: one, or all dead ones of a kind."""
+"""Discards one background task, or all dead tasks of a kind."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Has background tasks tried again: one, or all dead ones of a kind."""
+"""Retries one background task, or all dead tasks of a kind."""
 
 from __future__ import annotations
 

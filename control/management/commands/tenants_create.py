@@ -1,4 +1,4 @@
-"""Makes a tenant."""
+"""Creates a tenant."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Deletes a tenant that owns nothing any more."""
+"""Deletes a tenant that has no apps or buckets."""
 
 from __future__ import annotations
 

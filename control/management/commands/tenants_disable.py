@@ -1,4 +1,4 @@
-"""Stops all credentials of a tenant within a second; its data stays."""
+"""Disables a tenant. Its credentials stop working within a second, and its data is preserved."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lets all credentials of a tenant be used again."""
+"""Enables a tenant so that its credentials work again."""
 
 from __future__ import annotations
 

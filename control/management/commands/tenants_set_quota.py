@@ -1,4 +1,4 @@
-"""Bounds what the buckets of a tenant may hold together; deletes always work."""
+"""Sets the combined quota of a tenant's buckets. A quota never blocks deletes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Bounds how fast a tenant may ask a node; beyond it 503 SlowDown."""
+"""Sets a tenant's rate limits per node. Excess requests receive 503 SlowDown."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Shows requests live, of all nodes of the region."""
+"""Shows a live trace of the requests on all nodes in the region."""
 
 from __future__ import annotations
 

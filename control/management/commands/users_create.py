@@ -1,4 +1,4 @@
-"""Makes a person who may sign in to the console and the REST API."""
+"""Creates a user who can sign in to the console and the REST API."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Deletes a user of the console; the last active super admin stays."""
+"""Deletes a console user. The last active super admin cannot be deleted."""
 
 from __future__ import annotations
 

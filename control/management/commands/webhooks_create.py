@@ -1,4 +1,4 @@
-"""Makes a webhook and prints its secret: the only time it can be seen."""
+"""Creates a webhook and prints its signing secret. The secret is shown only once."""
 
 from __future__ import annotations
 

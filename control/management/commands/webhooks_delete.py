@@ -1,4 +1,4 @@
-"""Deletes a webhook, and with it what waits to be sent there."""
+"""Deletes a webhook and its queued events."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Stops a webhook: nothing is sent there, and what happens meanwhile is not sent later."""
+"""Disables a webhook. Events that occur while it is disabled are dropped."""
 
 from __future__ import annotations
 

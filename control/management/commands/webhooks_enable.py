@@ -1,4 +1,4 @@
-"""Lets events be sent to a webhook again."""
+"""Enables a disabled webhook."""
 
 from __future__ import annotations
 

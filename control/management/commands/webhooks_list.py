@@ -1,4 +1,4 @@
-"""Lists webhooks, never their secrets."""
+"""Lists webhooks without their secrets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Replaces the secret of a webhook and prints the new one: the only time it can be seen."""
+"""Replaces a webhook's signing secret and prints the new one. The secret is shown only once."""
 
 from __future__ import annotations
 

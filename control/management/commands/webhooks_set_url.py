@@ -1,4 +1,4 @@
-"""Sends what a webhook gets to another address, also what waits already."""
+"""Changes a webhook's URL. Events that are already queued also go to the new URL."""
 
 from __future__ import annotations
 

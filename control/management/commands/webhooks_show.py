@@ -1,4 +1,4 @@
-"""Shows one webhook, never its secret."""
+"""Shows a webhook without its secret."""
 
 from __future__ import annotations
 
