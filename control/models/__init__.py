@@ -1,4 +1,4 @@
-"""The global schema, one file a resource. Rows are written by `control.services` only."""
+"""The models of the global database, one module per resource. Only `control.services` writes to them."""
 
 from __future__ import annotations
 

@@ -18,7 +18,7 @@ class Role(models.TextChoices):
 
 
 class AdminUserManager(UserManager["AdminUser"]):
-    """Gives `createsuperuser` and friends the role that goes with what they make."""
+    """A user manager that gives new superusers, such as those from `createsuperuser`, the super admin role."""
 
     def create_superuser(
         self, username: str, email: str | None = None, password: str | None = None, **extra_fields: Any
@@ -28,14 +28,15 @@ class AdminUserManager(UserManager["AdminUser"]):
 
 
 class AdminUser(AbstractUser):
-    """The role alone decides: a super admin may do everything, a viewer may look at everything and change nothing.
+    """A console user, whose permissions depend only on their role.
 
-    A tenant admin has no permissions of Django's: `control/admin/tenancy.py` opens pages to them.
+    A super admin can do everything, and a viewer has read-only access. A tenant admin has no Django permissions;
+    `control/admin/tenancy.py` grants them access to specific pages.
     """
 
     role = models.CharField(max_length=32, choices=Role.choices, default=Role.READ_ONLY_VIEWER)
     tenant = models.ForeignKey(Tenant, on_delete=models.PROTECT, related_name="admins", null=True, blank=True)
-    """Of a tenant admin."""
+    """The tenant that a tenant admin manages. It is null for other roles."""
 
     objects: ClassVar[AdminUserManager] = AdminUserManager()
 
@@ -72,7 +73,7 @@ class AdminUser(AbstractUser):
 
     @property
     def changes_objects(self) -> bool:
-        """Also reads them, in the buckets that the person sees."""
+        """Whether the user may read and modify objects in the buckets visible to them."""
         return self.role in (Role.SUPER_ADMIN, Role.TENANT_ADMIN)
 
     def has_perm(self, perm: str, obj: Any = None) -> bool:

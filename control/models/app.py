@@ -1,4 +1,4 @@
-"""An app: a program or person of a tenant. Holds credentials (keys) and grants (rights). IAM calls it a user."""
+"""An app: the identity of a program or person in a tenant, with credentials and grants. IAM calls it a user."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ class App(models.Model):
     name = models.CharField(max_length=64, db_collation="C")
     enabled = models.BooleanField(default=True)
     path = models.CharField(max_length=512, default="/", db_default="/", editable=False)
-    """IAM's: `/` or `/division/team/`, part of the user's ARN."""
+    """The IAM path in the user's ARN, such as `/` or `/division/team/`."""
     tags = models.JSONField(default=dict, db_default={}, editable=False)
     policies = models.ManyToManyField(IamPolicy, through=IamAppPolicy, related_name="apps", blank=True)
     boundary = models.ForeignKey(
         IamPolicy, on_delete=models.RESTRICT, related_name="bounded_apps", null=True, blank=True
     )
-    """What it does not allow, neither grants nor policies allow."""
+    """The permissions boundary. Grants and policies cannot allow anything that it does not allow."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

@@ -1,4 +1,4 @@
-"""The audit trail: one row for every control write, in the transaction of that write. Never updated."""
+"""The audit trail. Every control plane write adds a row in the same transaction, and rows are never updated."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from django.db.models.functions import Now
 class AuditEntry(models.Model):
     created_at = models.DateTimeField(db_default=Now(), editable=False)
     actor = models.CharField(max_length=255, editable=False)
-    """`user:NAME`, `app:TENANT/NAME`, `command:SYSTEM USER` or `node:ID`."""
+    """The author of the change: `user:NAME`, `app:TENANT/NAME`, `command:SYSTEM USER` or `node:ID`."""
     action = models.CharField(max_length=64, editable=False)
-    """What was done, as noun.verb: `bucket.create`."""
+    """The kind of change in the form noun.verb, such as `bucket.create`."""
     target = models.CharField(max_length=1200, editable=False)
-    """The name of what it was done to, complete enough to find it: `tenant/app`."""
+    """The qualified name of the affected resource, such as `tenant/app`."""
     tenant = models.CharField(max_length=63, blank=True, editable=False)
-    """Name of the tenant concerned; a name, because the trail outlives the tenant."""
+    """The name of the affected tenant. It is not a foreign key because the trail outlives the tenant."""
     reason = models.CharField(max_length=1000, blank=True, editable=False)
     request_id = models.CharField(max_length=64, blank=True, editable=False)
     before = models.JSONField(null=True, editable=False)

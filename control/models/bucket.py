@@ -1,6 +1,6 @@
-"""A bucket as the whole deployment knows it: who owns the name, and where its objects live.
+"""The global record of a bucket: the tenant that owns its name and the region that stores its objects.
 
-Versioning, lock and deletion as the data plane must see them are in the region's `bucket_state` row.
+The versioning, object lock and deletion state that the data plane enforces is in the region's `bucket_state` row.
 """
 
 from __future__ import annotations
@@ -14,15 +14,18 @@ from control.models.tenant import Tenant
 
 class BucketPhase(models.TextChoices):
     CREATING = "creating", "Creating"
-    """The name is claimed; the regional state may not be there yet. Invisible to clients."""
+    """The name is reserved, but the regional state may not exist yet. The bucket is invisible to clients."""
     READY = "ready", "Ready"
     DELETING = "deleting", "Deleting"
-    """A deletion was asked for and may yet be refused. Visible: only the region knows whether it is empty."""
+    """Deletion was requested but may still be rejected.
+
+    The bucket remains visible, because only its region can determine whether it is empty.
+    """
 
 
 class Bucket(models.Model):
     DEFAULT_PROFILE = "default"
-    """How people spell the profile of a bucket that has none of its own."""
+    """The user-facing name for the erasure coding profile of a bucket that has no explicit one."""
 
     name = models.CharField(max_length=63, db_collation="C")
     tenant = models.ForeignKey(Tenant, on_delete=models.PROTECT, related_name="buckets")
@@ -30,13 +33,13 @@ class Bucket(models.Model):
     public_read = models.BooleanField(default=False)
     object_lock = models.BooleanField(default=False, editable=False)
     quota_bytes = models.BigIntegerField(null=True, blank=True)
-    """NULL: without a bound, but for its tenant's."""
+    """The maximum number of bytes in the bucket. If null, only the tenant's quota applies."""
     quota_objects = models.BigIntegerField(null=True, blank=True)
     profile = models.CharField(max_length=5, blank=True, default="")
-    """The erasure profile of its objects, as `4+2`; "" leaves it to the stores that there are."""
+    """The erasure coding profile, such as `4+2`. If empty, it is chosen by the number of stores."""
     state = models.CharField(max_length=16, choices=BucketPhase.choices, default=BucketPhase.CREATING, editable=False)
     generation = models.BigIntegerField(default=1, editable=False)
-    """Raised by every change of the bucket's configuration."""
+    """A counter that is incremented by every change to the bucket's configuration."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

@@ -1,4 +1,4 @@
-"""A configuration document of a bucket (policy, CORS rules, lifecycle ...), in the form that the gateway gave it."""
+"""A bucket configuration document, such as a policy or CORS rules, stored as the gateway provided it."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from control.models.bucket import Bucket
 class BucketDocument(models.Model):
     bucket = models.ForeignKey(Bucket, on_delete=models.CASCADE, related_name="documents")
     kind = models.CharField(max_length=64)
-    """`dataplane.contracts.DocumentKind`; a newer version may have written one that this one does not know."""
+    """A `dataplane.contracts.DocumentKind` value. A newer release may have written a kind unknown to this one."""
     name = models.CharField(max_length=64, default="", blank=True)
-    """Of one among several of its kind (inventories, metrics ...); "" where a bucket has only one."""
+    """The document's name if a bucket can have several of its kind (inventory, metrics), otherwise ""."""
     text = models.TextField()
     changed_at = models.DateTimeField(db_default=Now(), editable=False)
 

@@ -1,4 +1,4 @@
-"""Named keys of tenants, for SSE-KMS. What a version wraps can only be read while the key is there and enabled."""
+"""Tenants' named keys for SSE-KMS. Objects are readable only while their key exists and is enabled."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from control.models.tenant import Tenant
 
 class EncryptionKey(models.Model):
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
-    """What clients and the ARN call it, and what objects remember: names may be given to another key later."""
+    """The ID by which clients, ARNs and objects refer to the key. Unlike a name, it is never reused."""
     tenant = models.ForeignKey(Tenant, on_delete=models.CASCADE, related_name="encryption_keys")
     name = models.CharField(max_length=128, db_collation="C")
     enabled = models.BooleanField(default=True)
@@ -27,7 +27,10 @@ class EncryptionKey(models.Model):
 
 
 class EncryptionKeyVersion(models.Model):
-    """32 random bytes, sealed under the server key `server_key_id`. The newest wraps; all of them unwrap."""
+    """A key version: 32 random bytes, encrypted with the server key `server_key_id`.
+
+    The newest version wraps new data keys, and every version can unwrap.
+    """
 
     key = models.ForeignKey(EncryptionKey, on_delete=models.CASCADE, related_name="versions")
     number = models.PositiveIntegerField()

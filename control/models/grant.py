@@ -1,4 +1,4 @@
-"""One right of an app: an action on a resource, as `dataplane.contracts.Grant` describes."""
+"""A grant, which allows an app an action on a resource. See `dataplane.contracts.Grant`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ class Grant(models.Model):
     app = models.ForeignKey(App, on_delete=models.CASCADE, related_name="grants")
     action = models.CharField(max_length=64)
     resource = models.CharField(max_length=1100)
-    """A bucket name (63) and a key (1,024) at most, or a prefix of that with a trailing `*`."""
+    """A bucket name (up to 63 characters) with an optional key (up to 1,024), or a prefix ending in `*`."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

@@ -1,4 +1,4 @@
-"""Who is responsible for a piece of global work. The rules are `dataplane.leases`'; this is their table here."""
+"""The table of leases for global jobs. `dataplane.leases` implements the logic."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node that has registered at least once. Whether it is alive is gossip's business, not this row's."""
+"""A node that has registered at least once. Liveness is tracked by gossip and is not stored here."""
 
 from __future__ import annotations
 
@@ -12,21 +12,21 @@ from control.models.region import Region
 class NodeState(models.TextChoices):
     ACTIVE = "active"
     DRAINING = "draining"
-    """Its stores give their shards away; it serves on."""
+    """The node's shards are moving to other nodes while it continues to serve requests."""
     REMOVED = "removed"
-    """It held nothing any more, and does not start again."""
+    """The node was removed after being drained, and refuses to start again."""
 
 
 class Node(models.Model):
     node_id = models.CharField(max_length=64, db_collation="C", editable=False)
-    """Base32 of the hash of the node's public key; it never changes."""
+    """The permanent node ID: the Base32-encoded hash of the node's public key."""
     region = models.ForeignKey(Region, on_delete=models.PROTECT, related_name="nodes")
     cell = models.ForeignKey(Cell, on_delete=models.PROTECT, related_name="nodes", null=True, blank=True)
     hostname = models.CharField(max_length=255, blank=True)
     api_address = models.CharField(max_length=255, blank=True)
-    """Where clients reach it, as the node says of itself."""
+    """The address that the node advertises to clients."""
     cluster_addresses = models.JSONField(default=list, db_default=[], editable=False)
-    """Where peers reach it, as multiaddrs, best first; none for a node that runs alone."""
+    """The multiaddrs advertised to peers, in order of preference. A standalone node has none."""
     version = models.CharField(max_length=64, blank=True)
     state = models.CharField(
         max_length=16,

@@ -1,6 +1,7 @@
-"""What the global database still owes a regional one: written with the change that causes it, removed when it is done.
+"""The transactional outbox for changes that must still be applied to a regional database.
 
-A row left behind by a crash is worked off by `control.services.buckets.outbox.drain`.
+An entry is written in the same transaction as the global change and deleted once it is applied.
+`control.services.buckets.outbox.drain` processes entries left behind by a crash.
 """
 
 from __future__ import annotations
@@ -25,7 +26,10 @@ class OutboxEntry(models.Model):
     attempts = models.PositiveIntegerField(default=0)
     last_error = models.CharField(max_length=1000, blank=True)
     available_at = models.DateTimeField()
-    """Not touched by the drain before: the request that wrote the row finishes it itself, as a rule."""
+    """The earliest time at which `drain` may process the entry.
+
+    The request that wrote it normally completes it before then.
+    """
     created_at = models.DateTimeField(db_default=Now())
 
     class Meta:

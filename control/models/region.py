@@ -9,11 +9,13 @@ from django.db.models.functions import Now
 class Region(models.Model):
     name = models.CharField(max_length=63, db_collation="C")
     next_store_number = models.PositiveIntegerField(default=1, editable=False)
-    """Handed to the next store that registers, then raised. A number is never used twice, because blob rows keep it.
+    """The number to assign to the next store that registers.
 
-    Wider than a number, so that it can stand behind the last one."""
+    Numbers are never reused, because blob rows refer to them. The column is wider than `Store.number` so that it can
+    hold the value after the largest one.
+    """
     healing_paused_at = models.DateTimeField(null=True, editable=False)
-    """Since when no node repairs or moves shards; null: they do."""
+    """The time at which shard repairs and moves were paused, or null if they are not paused."""
     healing_paused_by = models.CharField(max_length=255, default="", db_default="", editable=False)
     healing_pause_reason = models.TextField(default="", db_default="", editable=False)
     created_at = models.DateTimeField(db_default=Now(), editable=False)

@@ -1,4 +1,4 @@
-"""Relationships of a tenant's objects, users and groups, the schema that gives them a meaning, and what changed."""
+"""The models for relationship-based authorization: a tenant's schema, relationships and change log."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from dataplane.authz import ITSELF
 class RelationSchema(models.Model):
     tenant = models.OneToOneField(Tenant, on_delete=models.CASCADE, primary_key=True, related_name="relation_schema")
     text = models.TextField()
-    """As it was written, in SpiceDB's language."""
+    """The schema source as submitted, in the SpiceDB schema language."""
     changed_at = models.DateTimeField(db_default=Now(), editable=False)
 
     def __str__(self) -> str:
@@ -20,7 +20,7 @@ class RelationSchema(models.Model):
 
 
 class Relation(models.Model):
-    """A relationship. Names and ids are ASCII, and short enough for all of them to fit into one entry of an index."""
+    """A relationship tuple. Its names and IDs are ASCII, and short enough to fit in one index entry together."""
 
     pk = models.CompositePrimaryKey(
         "tenant_id", "object_type", "object_id", "relation", "subject_type", "subject_id", "subject_relation"
@@ -54,12 +54,12 @@ class Relation(models.Model):
 
 
 class RelationChange(models.Model):
-    """What one transaction changed, for watches. The ids of a tenant are committed in their order."""
+    """The changes made by one transaction, recorded for watchers. Each tenant's rows commit in ID order."""
 
     tenant = models.ForeignKey(Tenant, on_delete=models.CASCADE, db_index=False, related_name="+")
     created = models.DateTimeField(db_default=Now(), editable=False)
     updates = models.TextField(db_default="")
-    """A relationship a line: `+` before what there is now, `-` before what is gone."""
+    """The changed relationships, one per line, prefixed with `+` if written and `-` if deleted."""
     of_schema = models.BooleanField(db_default=False)
 
     class Meta:

@@ -1,6 +1,6 @@
-"""An S3 endpoint elsewhere, named by an operator: buckets of the tenant can be replicated there.
+"""A remote S3 endpoint that an operator has registered as a replication destination for a tenant.
 
-Its secret key is sealed as those of credentials are, under the server key `key_id`.
+Like a credential's secret, its secret key is encrypted with the server key `key_id`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A store: one data path of a node. Its `number` is what blob rows of its region record, for ever."""
+"""A store: one data path of a node. Blob rows in its region refer to it by its permanent `number`."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from dataplane.contracts import StoreState
 
 class Store(models.Model):
     store_id = models.CharField(max_length=64, db_collation="C", editable=False)
-    """From `store.json` in the data path, so that a drive may move to another node."""
+    """The ID from `store.json` in the data path, which lets a drive move to another node."""
     region = models.ForeignKey(Region, on_delete=models.PROTECT, related_name="stores")
     number = models.PositiveSmallIntegerField(editable=False)
     node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="stores")
     weight = models.FloatField(default=1.0)
-    """Its part of new shards, beside the weights of the others."""
+    """The store's share of new shards, relative to the weights of other stores."""
     fixed_weight = models.FloatField(null=True, blank=True)
-    """The weight as an operator set it; null: its capacity in TiB."""
+    """The weight set by an operator. If null, the weight is the capacity in TiB."""
     capacity_bytes = models.BigIntegerField(default=0)
-    """Size of the file system at the last registration; 0 where the node did not say."""
+    """The size of the file system at the last registration, or 0 if the node did not report it."""
     read_only = models.BooleanField(default=False)
-    """It takes no new shards; those it has stay."""
+    """Whether the store rejects new shards. Existing shards stay in place."""
     state = models.CharField(
         max_length=16,
         choices=[(state.value, state.value) for state in StoreState],
@@ -31,15 +31,18 @@ class Store(models.Model):
         db_default=StoreState.ACTIVE.value,
     )
     left_with_node = models.BooleanField(default=False, db_default=False, editable=False)
-    """It leaves, or was removed, because its node is drained: if that ends, so does this."""
+    """Whether the store is leaving or removed because its node is drained. Cancelling the drain also reverses this."""
     last_seen_at = models.DateTimeField(null=True, editable=False)
-    """When its node last found that it works, to a minute; null where none has yet."""
+    """The last time, to the minute, that its node found the store working, or null if that has never happened."""
     free_bytes = models.BigIntegerField(default=0, db_default=0, editable=False)
-    """Room for shards when it was last seen."""
+    """The free space for shards at the last report."""
     drive = models.CharField(max_length=64, default="", db_default="", editable=False)
-    """The same for stores that share a file system, and with it their room; "" where it was not told."""
+    """An identifier shared by stores on the same file system, and thus the same free space.
+
+    It is "" if not reported.
+    """
     path = models.TextField(default="", db_default="", editable=False)
-    """Its storage path on its node; empty until the node has reported it."""
+    """The storage path on the node, or an empty string until the node reports it."""
     fault = models.CharField(max_length=32, default="", db_default="", editable=False)
     """The `FaultReason` that its node reports; empty while the drive works."""
     fault_detail = models.TextField(default="", db_default="", editable=False)

@@ -1,4 +1,4 @@
-"""A piece of global background work. The rules of the queue are `dataplane.tasks`'; this is their table here."""
+"""The table of global background tasks. `dataplane.tasks` implements the queue."""
 
 from __future__ import annotations
 

@@ -6,21 +6,27 @@ from django.db import models
 from django.db.models.functions import Now
 
 DEFAULT_BUCKET_LIMIT = 10_000
-"""The quota of an AWS account today; keeps one tenant's listing and creation within reason."""
+"""The default maximum number of buckets per tenant.
+
+It matches the AWS account quota and bounds the cost of listing and creating buckets.
+"""
 
 
 class Tenant(models.Model):
     name = models.CharField(max_length=63, db_collation="C")
     enabled = models.BooleanField(default=True)
-    """False: none of its credentials is valid; its buckets stay as they are."""
+    """Whether the tenant's credentials are accepted. Disabling a tenant does not change its buckets."""
     bucket_limit = models.PositiveIntegerField(default=DEFAULT_BUCKET_LIMIT)
     email = models.EmailField(default="", blank=True)
-    """In lower case. ACLs of buckets and objects may name the tenant by it."""
+    """A lowercase email address by which bucket and object ACLs can refer to the tenant."""
     quota_bytes = models.BigIntegerField(null=True, blank=True)
-    """Of all its buckets in a region together. NULL, here and below: without a bound."""
+    """The maximum total size of the tenant's buckets in a region.
+
+    For this and the following limits, null means unlimited.
+    """
     quota_objects = models.BigIntegerField(null=True, blank=True)
     requests_per_second = models.BigIntegerField(null=True, blank=True)
-    """This and the following are of a node."""
+    """The maximum average request rate. This and the following limits apply per node."""
     request_burst = models.BigIntegerField(null=True, blank=True)
     parallel_requests = models.BigIntegerField(null=True, blank=True)
     upload_bytes_per_second = models.BigIntegerField(null=True, blank=True)

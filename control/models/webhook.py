@@ -1,6 +1,6 @@
-"""A webhook of a tenant: where its buckets' event notifications can be sent.
+"""A webhook: a destination for the event notifications of a tenant's buckets.
 
-Its secret signs what is sent. It is sealed as those of credentials are, under the server key `key_id`.
+Messages are signed with its secret, which is stored encrypted with the server key `key_id`.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Of IAM and STS: what `aws iam` makes."""
+"""The models for IAM and STS resources, which clients manage with `aws iam`."""

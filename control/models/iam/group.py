@@ -1,4 +1,4 @@
-"""A group of IAM: what its policies say, they say of each of its apps."""
+"""An IAM group, whose policies apply to all of its member apps."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A policy that belongs to one user, group or role alone."""
+"""An IAM policy embedded in a single user, group or role."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from control.models.iam.role import IamRole
 
 
 class IamInlinePolicy(models.Model):
-    """Exactly one of `app`, `group` and `role` is set."""
+    """An inline policy. Exactly one of `app`, `group` and `role` is set."""
 
     app = models.ForeignKey(App, on_delete=models.CASCADE, related_name="inline_policies", null=True)
     group = models.ForeignKey(IamGroup, on_delete=models.CASCADE, related_name="inline_policies", null=True)

@@ -1,6 +1,6 @@
-"""What hangs on what in IAM: members of groups, policies attached to users, groups and roles.
+"""The join tables for IAM group membership and for policies attached to users, groups and roles.
 
-Models of their own, so that the constraints have names of ours.
+They are explicit models so that their constraints can be named.
 """
 
 from __future__ import annotations

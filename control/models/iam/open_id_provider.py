@@ -11,11 +11,11 @@ from control.models.tenant import Tenant
 class OpenIdProvider(models.Model):
     tenant = models.ForeignKey(Tenant, on_delete=models.CASCADE, related_name="open_id_providers")
     url = models.CharField(max_length=255, db_collation="C")
-    """The issuer, with its scheme."""
+    """The issuer URL, including the scheme."""
     client_ids = models.JSONField(default=list)
-    """Audiences that are accepted; none: any."""
+    """The accepted audiences. An empty list accepts any audience."""
     thumbprints = models.JSONField(default=list)
-    """SHA-1 of certificates, in hex."""
+    """The SHA-1 fingerprints of the provider's certificates, in hexadecimal."""
     tags = models.JSONField(default=dict)
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 

@@ -1,7 +1,7 @@
-"""Managed policies of IAM: documents with versions, attached by name to users, groups and roles.
+"""IAM managed policies: versioned documents that can be attached to users, groups and roles.
 
-Those that AWS itself has (`AmazonS3FullAccess`) have a row without a tenant from the day somebody attaches them; their
-text is in `control/services/iam/aws_policies.py`.
+An AWS managed policy such as `AmazonS3FullAccess` gets a row without a tenant when it is first attached. Its text is in
+`control/services/iam/aws_policies.py`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ class IamPolicy(models.Model):
     tags = models.JSONField(default=dict)
     default_version = models.PositiveIntegerField(default=1)
     last_version = models.PositiveIntegerField(default=1)
-    """Numbers of deleted versions are not used again."""
+    """The highest version number assigned so far. Numbers of deleted versions are not reused."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
     updated_at = models.DateTimeField(db_default=Now(), editable=False)
 

@@ -1,4 +1,4 @@
-"""A role of IAM: rights without a credential of their own, for whom its trust policy lets assume it."""
+"""An IAM role: a set of permissions without credentials, assumed by the principals that its trust policy allows."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class IamRole(models.Model):
     trust_policy = models.TextField()
     max_session_seconds = models.PositiveIntegerField(default=3600)
     tags = models.JSONField(default=dict)
-    """Key -> value."""
+    """The role's tags, as a mapping from key to value."""
     policies = models.ManyToManyField(IamPolicy, through=IamRolePolicy, related_name="roles", blank=True)
     boundary = models.ForeignKey(
         IamPolicy, on_delete=models.RESTRICT, related_name="bounded_roles", null=True, blank=True
