@@ -1,1 +1,1 @@
-"""Objects as the console shows them: every question is an S3 request, signed for the identity that a person chose."""
+"""Object access for the console. Every operation is an S3 request signed for the identity that the user selected."""

@@ -1,6 +1,6 @@
-"""One bucket as one identity sees it. Every answer is the S3 gateway's, with its authorization, limits and logs.
+"""The console's S3 client for one bucket and one identity.
 
-Must not know: views, forms; where the gateway is.
+All requests pass through the S3 gateway, so its authorization, limits and logging apply.
 """
 
 from __future__ import annotations
@@ -14,18 +14,18 @@ from control.objects.port import StoreAccess, StoreReply, StoreRequest
 from control.objects.signing import SigningKey, object_path, presign
 
 SIGNED_ORIGIN = "x-anvil-origin"
-"""In a signed URL: the origin whose page may read the reply. See `s3gateway/cors.py`."""
+"""The presigned URL parameter naming the origin that may read the response. See `s3gateway/cors.py`."""
 FOLDER_END = "/"
 _OWN_HOST = "127.0.0.1"
 _OWN_EXPIRES_SECONDS = 60
 
 
 _OF_A_HEAD = {403: "Access Denied", 404: "There is no such object."}
-"""Replies to HEAD have no body that could say it."""
+"""The error messages for HEAD responses, which have no body, by status code."""
 
 
 class StoreRefusal(Exception):
-    """The store's own refusal, with S3's code and message."""
+    """An error response from the gateway, with its S3 error code and message."""
 
     def __init__(self, status: int, code: str, message: str) -> None:
         super().__init__(message or code or _OF_A_HEAD.get(status, f"The store answered with status {status}."))
@@ -41,13 +41,13 @@ class BucketObjects:
     client_host: str = ""
 
     def list_folder(self, prefix: str, *, token: str = "", limit: int) -> Folder:
-        """Folders and objects whose names begin with `prefix`, in byte order, from where `token` says."""
+        """List one page of folders and objects under `prefix` in byte order, continuing from `token`."""
         query = [("list-type", "2"), ("delimiter", FOLDER_END), ("encoding-type", "url"), ("max-keys", str(limit))]
         query += [(name, value) for name, value in (("prefix", prefix), ("continuation-token", token)) if value]
         return read_folder(self.ask("GET", query=query).body)
 
     def list_deleted(self, prefix: str, *, after: tuple[str, str], limit: int) -> VersionPage:
-        """The delete markers that hide an object, among the next `limit` versions; folders as they are."""
+        """List the current delete markers among the next `limit` versions. Folders are not filtered."""
         query = [("versions", ""), ("delimiter", FOLDER_END), ("encoding-type", "url"), ("max-keys", str(limit))]
         query += [("prefix", prefix)] if prefix else []
         if after[0]:
@@ -66,7 +66,10 @@ class BucketObjects:
         headers: Mapping[str, str] | None = None,
         body: bytes = b"",
     ) -> StoreReply:
-        """Raises `StoreRefusal` and `StoreSilent`."""
+        """Sign and send an S3 request, and return the response.
+
+        Raises `StoreRefusal` for an error response and `StoreSilent` on timeout.
+        """
         sent = {**(headers or {}), "host": _OWN_HOST}
         target = self._sign(method, key, sent, query, _OWN_EXPIRES_SECONDS)
         if method in ("PUT", "POST"):
@@ -86,9 +89,10 @@ class BucketObjects:
         origin: str = "",
         expires_seconds: int,
     ) -> str:
-        """For a browser, which sends no other headers than it wants to. `endpoint`: URL of the S3 port.
+        """Return a presigned URL for a browser. Only the `host` header is signed, because the browser controls the
+        others.
 
-        `origin`: of the page whose scripts may see the reply.
+        `endpoint` is the URL of the S3 port. `origin` is the origin of the page whose scripts may read the response.
         """
         host = endpoint.partition("://")[2]
         asked = [*query, (SIGNED_ORIGIN, origin)] if origin else query

@@ -1,6 +1,6 @@
-"""Deleting a folder, or emptying a bucket, step by step: each step deletes one page and says where the next begins.
+"""Deletes a folder or empties a bucket in steps, each of which deletes one page of keys and returns a cursor.
 
-The page that asked goes on from there, so nothing runs without anybody who sees it. A step that is lost is repeated.
+The browser drives the steps, so a deletion never runs unattended. A lost step is repeated.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from control.objects.details import MAX_DELETES, delete
 from control.objects.documents import read_folder, read_versions
 
 Cursor = tuple[str, str]
-"""The last key and, where all versions are deleted, its version."""
+"""A position in the listing: the last key and, when deleting all versions, its version ID."""
 BEGINNING: Cursor = ("", "")
 
 
@@ -20,13 +20,16 @@ BEGINNING: Cursor = ("", "")
 class Step:
     deleted: int
     refused: list[str]
-    """As `key: reason`; these stay, and the next step is behind them."""
+    """The objects that could not be deleted, as `key: reason`. The next step skips them."""
     next: Cursor | None
-    """None: that was all."""
+    """The cursor for the next step, or None if the deletion is complete."""
 
 
 def delete_below(objects: BucketObjects, prefix: str, after: Cursor, *, all_versions: bool) -> Step:
-    """`all_versions`: for good, with delete markers; else as deleting each object would."""
+    """Delete one page of objects under `prefix`.
+
+    With `all_versions`, permanently delete versions and delete markers instead of sending ordinary deletes.
+    """
     items, following = (_versions if all_versions else _objects)(objects, prefix, after)
     refused = delete(objects, items) if items else []
     return Step(len(items) - len(refused), refused, following)

@@ -1,4 +1,4 @@
-"""One object: what it is, its tags and versions, and changes of these. All by S3 requests of `BucketObjects`."""
+"""Reads and modifies an object's metadata, tags and versions through `BucketObjects`."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from control.objects.signing import object_path
 
 METADATA: Final = "x-amz-meta-"
 DESCRIPTIVE: Final = ("content-type", "cache-control", "content-disposition", "content-encoding", "content-language")
-"""Headers that a download has again, and that a person may change beside the metadata."""
+"""The standard headers that are returned with downloads and that users can edit along with the metadata."""
 _KEPT: Final = (
     "expires",
     "x-amz-storage-class",
@@ -28,14 +28,14 @@ _KEPT: Final = (
     "x-amz-server-side-encryption",
     "x-amz-server-side-encryption-aws-kms-key-id",
 )
-"""What a copy does not take over by itself."""
+"""The headers that must be sent explicitly for a copy to preserve them."""
 _LINK: Final = f"{METADATA}anvil-link"
 _ENCODED: Final = re.compile(r"=\?UTF-8\?B\?([A-Za-z0-9+/=]*)\?=")
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
 MAX_VERSIONS: Final = 100
-"""Of one object on its page."""
+"""The maximum number of versions shown on an object's page."""
 MAX_DELETES: Final = 1_000
-"""S3's own, of one request."""
+"""The maximum number of keys that S3 allows in one DeleteObjects request."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,14 +70,20 @@ def _readable(value: str) -> str:
 
 
 def describe(objects: BucketObjects, key: str, version: str = "") -> Details:
-    """Raises `StoreRefusal`: also where a delete marker hides the object."""
+    """Return an object's details from a HEAD request.
+
+    Raises `StoreRefusal` on failure, including when a delete marker hides the object.
+    """
     headers = objects.ask("HEAD", key, query=_of_version(version)).headers
     modified = parsedate_to_datetime(headers["last-modified"])
     return Details(key, int(headers.get("content-length", 0)), modified, headers)
 
 
 def versions_of(objects: BucketObjects, key: str) -> list[Version]:
-    """The newest first. Of longer names that begin with `key` there are none: they come after it."""
+    """Return an object's versions, newest first.
+
+    Longer keys with the same prefix sort after it and are filtered out.
+    """
     query = [("versions", ""), ("prefix", key), ("encoding-type", "url"), ("max-keys", str(MAX_VERSIONS))]
     page = read_versions(objects.ask("GET", query=query).body)
     return [version for version in page.versions if version.key == key]
@@ -93,9 +99,9 @@ def set_tags(objects: BucketObjects, key: str, tags: Sequence[tuple[str, str]]) 
 
 
 def link_target(objects: BucketObjects, found: Details) -> str | None:
-    """Return the key that the object points to, or None if it is no link.
+    """Return the key that the object points to, or None if it is not a link.
 
-    HEAD describes the target, so only a listing tells a link from a plain object that has the same metadata.
+    HEAD describes the target, so only a listing can distinguish a link from a plain object with the same metadata.
     """
     if _LINK not in found.headers:
         return None
@@ -106,9 +112,9 @@ def link_target(objects: BucketObjects, found: Details) -> str | None:
 
 
 def set_metadata(objects: BucketObjects, key: str, headers: Mapping[str, str]) -> Details:
-    """Replace all metadata by copying the object onto itself, and return what it was like before.
+    """Replace all metadata by copying the object onto itself, and return its previous details.
 
-    Raises `StoreRefusal`, also for a link: the copy would replace it with its target.
+    Raises `StoreRefusal` on failure, and for a link, which the copy would replace with its target.
     """
     found = describe(objects, key)
     if (target := link_target(objects, found)) is not None:
@@ -123,7 +129,7 @@ def set_metadata(objects: BucketObjects, key: str, headers: Mapping[str, str]) -
 
 
 def restore(objects: BucketObjects, key: str, version: str) -> None:
-    """Make a copy of the version, with its ACL, the newest one. A link is restored as a link."""
+    """Restore a version by copying it, with its ACL, to a new current version. A link is restored as a link."""
     found, acl = describe(objects, key, version), _acl_of(objects, key, version)
     if link_target(objects, found) is None:
         source = {"x-amz-copy-source": f"{object_path(objects.bucket, key)}?versionId={quote(version)}"}
@@ -151,9 +157,9 @@ def _acl_of(objects: BucketObjects, key: str, version: str = "") -> dict[str, st
 
 
 def delete(objects: BucketObjects, items: Sequence[tuple[str, str]]) -> list[str]:
-    """Keys with versions; "" for none, which hides the object in a versioned bucket. At most `MAX_DELETES`.
+    """Delete up to `MAX_DELETES` (key, version) pairs, and return the failures as `key: reason`.
 
-    Returns what was refused, as `key: reason`.
+    In a versioned bucket, an empty version creates a delete marker.
     """
     lines = "".join(
         f"<Object><Key>{_written(key)}</Key>{f'<VersionId>{escape(version)}</VersionId>' if version else ''}</Object>"
@@ -184,12 +190,12 @@ def _of_version(version: str) -> list[tuple[str, str]]:
 
 
 def _written(text: str) -> str:
-    """Line ends too: XML readers would make one character of them."""
+    """Escape text for XML, including line breaks and tabs, which parsers could otherwise normalize."""
     return escape(text, {"\r": "&#13;", "\n": "&#10;", "\t": "&#9;"})
 
 
 def tags_if_allowed(objects: BucketObjects, key: str, version: str = "") -> dict[str, str] | None:
-    """None: the identity may not see them."""
+    """Return the object's tags, or None if the request is rejected."""
     try:
         return tags_of(objects, key, version)
     except StoreRefusal:

@@ -1,4 +1,4 @@
-"""What S3's XML documents say, as values. Pure. Names are asked for percent-encoded: XML cannot hold all of them."""
+"""Parses S3 XML responses. Keys are requested URL-encoded, because XML cannot represent every character."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ class ListedObject:
 @dataclass(frozen=True, slots=True)
 class Folder:
     folders: tuple[str, ...]
-    """Whole prefixes, each with the delimiter at its end."""
+    """The common prefixes in full, each ending with the delimiter."""
     objects: tuple[ListedObject, ...]
     next_token: str
-    """"" on the last page."""
+    """The continuation token, which is empty on the last page."""
 
 
 def read_folder(body: bytes) -> Folder:
@@ -48,7 +48,7 @@ def read_folder(body: bytes) -> Folder:
 
 
 def read_error(body: bytes) -> tuple[str, str]:
-    """Code and message of an error document; two empty texts where it is none (as of a HEAD)."""
+    """Return the code and message of an error document, or two empty strings if there is none, as for HEAD."""
     try:
         root = fromstring(body)
     except ParseError:
@@ -73,7 +73,7 @@ def read_upload_id(body: bytes) -> str:
 
 
 def read_parts(body: bytes) -> tuple[dict[int, str], int]:
-    """Number -> ETag of one page, and the number after which the next one begins; 0 on the last."""
+    """Parse a ListParts page into ETags by part number and the next marker, which is 0 on the last page."""
     root = fromstring(body)
     parts = {int(_text(part, "PartNumber")): _text(part, "ETag") for part in _all(root, "Part")}
     return parts, int(_text(root, "NextPartNumberMarker")) if _text(root, "IsTruncated") == "true" else 0
@@ -85,7 +85,7 @@ class Version:
     id: str
     is_latest: bool
     is_marker: bool
-    """A delete marker: as the newest one it hides the object."""
+    """Whether this is a delete marker, which hides the object if it is the latest version."""
     modified: datetime
     size: int
 
@@ -95,7 +95,7 @@ class VersionPage:
     versions: tuple[Version, ...]
     folders: tuple[str, ...]
     next_key: str
-    """"" on the last page."""
+    """The key marker for the next page, which is empty on the last page."""
     next_version: str
 
 

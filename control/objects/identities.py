@@ -1,7 +1,7 @@
-"""As whom a person looks into a bucket: an app or a role of its tenant, by a temporary credential of theirs.
+"""Issues temporary credentials that let a console user access a bucket as one of its tenant's apps or roles.
 
-Console users have no permissions in S3. What they may do with objects is what the chosen identity may do; for a
-read-only viewer a session policy leaves of that the names and the settings, not the contents.
+Console users have no S3 permissions of their own and act with those of the selected identity. For read-only viewers, a
+session policy restricts access to listings and settings, excluding object contents.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from dataplane.errors import NoSuchResource
 from dataplane.identity import PrincipalKind, Session
 
 MAX_IDENTITIES = 200
-"""Offered in the list; others can be named in the address."""
+"""The maximum number of identities offered for selection. Others can be specified in the URL."""
 _LOOKS = json.dumps(
     {
         "Version": "2012-10-17",
@@ -34,9 +34,9 @@ _LOOKS = json.dumps(
     },
     separators=(",", ":"),
 )
-"""At names and settings."""
+"""The session policy for read-only viewers, which allows only listing and reading bucket settings."""
 _NAME_LIMIT = 64
-"""Of sessions."""
+"""The maximum length of a session name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,12 +48,15 @@ class Identity:
 
     @property
     def value(self) -> str:
-        """How forms and addresses name it."""
+        """The string that represents the identity in forms and URLs."""
         return f"{'role' if self.kind is PrincipalKind.ROLE else 'app'}:{self.name}"
 
 
 def identities_of(tenant_id: int) -> list[Identity]:
-    """The app `root` first: it may do everything in its tenant unless its grants were taken away."""
+    """Return the tenant's selectable apps and roles.
+
+    The `root` app comes first, because it has full access unless its grants were revoked.
+    """
     found: dict[str, Identity] = {}
     for row in _credentials(tenant_id)[: 2 * MAX_IDENTITIES]:
         found.setdefault(row.app.name, Identity(PrincipalKind.USER, row.app.name, row.access_key))
@@ -65,7 +68,11 @@ def identities_of(tenant_id: int) -> list[Identity]:
 
 
 def identity_named(tenant_id: int, value: str) -> Identity:
-    """Raises `NoSuchResource`: it may have been deleted or disabled since the page was made."""
+    """Return the identity for a form or URL value.
+
+    Raises `NoSuchResource` if there is none, for example because it was deleted or disabled after the page was
+    rendered.
+    """
     kind, _, name = value.partition(":")
     if kind == "role":
         role_id = IamRole.objects.filter(tenant_id=tenant_id, name=name).values_list("pk", flat=True).first()
@@ -79,7 +86,10 @@ def identity_named(tenant_id: int, value: str) -> Identity:
 
 
 def signing_key(identity: Identity, user: AdminUser, *, region: str, key_ring: KeyRing, seconds: int) -> SigningKey:
-    """Valid for `seconds`, and no longer than the identity and the user's own account and role."""
+    """Issue a temporary credential for the identity.
+
+    It is valid for `seconds`, but does not outlive the identity or the user's account and role.
+    """
     now = int(time.time())
     name = user.get_username()[:_NAME_LIMIT]
     claims = SessionClaims(

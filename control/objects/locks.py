@@ -1,4 +1,4 @@
-"""What keeps one version from being deleted: a retention until a date, a legal hold. By S3 requests, as all else."""
+"""Reads and sets the Object Lock retention and legal hold of an object version through S3 requests."""
 
 from __future__ import annotations
 
@@ -21,13 +21,16 @@ _HEADER: Final = "x-amz-object-lock-"
 @dataclass(frozen=True, slots=True)
 class Lock:
     mode: str
-    """"" without a retention."""
+    """The retention mode, or an empty string if there is no retention."""
     until: datetime | None
     is_held: bool
 
     @property
     def field_value(self) -> str:
-        """For a date field of HTML, in UTC. A started second counts whole: less would shorten the retention."""
+        """The retain-until time in UTC, formatted for an HTML date field.
+
+        It is rounded up to a whole second so that submitting it does not shorten the retention.
+        """
         if self.until is None:
             return ""
         whole = self.until + timedelta(seconds=1) if self.until.microsecond else self.until
@@ -35,7 +38,7 @@ class Lock:
 
 
 def lock_of(headers: Mapping[str, str]) -> Lock:
-    """From a reply to HEAD."""
+    """Parse the Object Lock headers of a HEAD response."""
     until = headers.get(f"{_HEADER}retain-until-date")
     return Lock(
         headers.get(f"{_HEADER}mode", ""),
@@ -45,7 +48,10 @@ def lock_of(headers: Mapping[str, str]) -> Lock:
 
 
 def set_retention(objects: BucketObjects, key: str, version: str, mode: str, until: str, *, bypass: bool) -> None:
-    """`mode` "" takes it off. `bypass`: also where that shortens a governance retention, if the identity may."""
+    """Set a version's retention, or remove it if `mode` is empty.
+
+    With `bypass`, a governance retention can be shortened if the identity has permission.
+    """
     document = ""
     if mode:
         try:

@@ -1,4 +1,4 @@
-"""Which parts of a snippet are the words that were searched for. Pure; letters and scripts are those of the index."""
+"""Highlights search terms in a snippet, using the same tokenizer as the index."""
 
 from __future__ import annotations
 

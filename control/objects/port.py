@@ -1,7 +1,4 @@
-"""What the console is given to reach the store of its own node: S3 requests and their replies. Pure values.
-
-Must not know: how a request gets there, who sends it.
-"""
+"""The interface through which the console sends S3 requests to its own node."""
 
 from __future__ import annotations
 
@@ -15,38 +12,38 @@ from urllib.parse import urlsplit
 class StoreRequest:
     method: str
     target: str
-    """Path and query as they were signed."""
+    """The path and query string, exactly as signed."""
     headers: Mapping[str, str]
-    """By lower-case name, with `host`."""
+    """The request headers by lowercase name, including `host`."""
     body: bytes = b""
     client_host: str = ""
-    """The person's IP address: bucket policies may ask for it."""
+    """The user's IP address, which bucket policy conditions can test."""
 
 
 @dataclass(frozen=True, slots=True)
 class StoreReply:
     status: int
     headers: Mapping[str, str] = field(default_factory=dict)
-    """By lower-case name."""
+    """The response headers by lowercase name."""
     body: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)
 class StoreAccess:
     region: str
-    """Of the node: requests are signed for it."""
+    """The node's region, used for signing requests."""
     public_url: str
-    """Where browsers reach the S3 port (PUBLIC_API_ADDR); "": at the host at which they reach the console."""
+    """The URL of the S3 port for browsers (PUBLIC_API_ADDR). If empty, the console's host name is used."""
     port: int
-    """The S3 port as bound."""
+    """The port that the S3 listener is bound to."""
     send: Callable[[StoreRequest], StoreReply]
-    """Blocks. Raises `StoreSilent`."""
+    """A function that sends a request and blocks for the response. It raises `StoreSilent` on timeout."""
     credentials_file: Path | None = None
-    """With the first keys, for shells on the node's machine; there is none unless the node made them."""
+    """The file of initial credentials for local shells, which exists only if the node generated them."""
 
 
 def endpoint_beside(console_host: str, access: StoreAccess) -> str:
-    """URL of the S3 port for who reaches the console at `console_host`: without PUBLIC_API_ADDR the same host."""
+    """Return the S3 URL for a browser: PUBLIC_API_ADDR if set, otherwise the S3 port on `console_host`."""
     if access.public_url:
         return access.public_url
     host = urlsplit(f"//{console_host}").hostname or "127.0.0.1"
@@ -54,4 +51,4 @@ def endpoint_beside(console_host: str, access: StoreAccess) -> str:
 
 
 class StoreSilent(Exception):
-    """No complete reply came in time."""
+    """The gateway did not send a complete response in time."""

@@ -1,6 +1,6 @@
-"""How an object can be shown in the console, and as which type it is then served. Pure.
+"""Chooses how the console previews an object and which content type it is served with.
 
-Only types of this table leave the store for a preview, whatever the object says of itself: HTML is shown as text.
+Previews use only the content types listed here, regardless of the object's own type. HTML is shown as text.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ _PARQUET_TYPES: Final = ("application/vnd.apache.parquet", "application/x-parque
 
 class Preview(NamedTuple):
     kind: str
-    """`image`, `audio`, `video`, `pdf`, `text`, `json`, `csv` or `parquet`."""
+    """The viewer to use: `image`, `audio`, `video`, `pdf`, `text`, `json`, `csv` or `parquet`."""
     content_type: str
 
 
@@ -89,7 +89,10 @@ _BY_ENDING: Final = {
 
 
 def preview_of(key: str, content_type: str) -> Preview | None:
-    """By what the object says it is; by its name where it says nothing."""
+    """Return the preview for an object, or None.
+
+    The content type decides, or the file extension if the type is generic.
+    """
     kind = content_type.partition(";")[0].strip().lower()
     if kind in OCTETS:
         return _BY_ENDING.get(key.rpartition("/")[2].rpartition(".")[2].lower())
@@ -110,5 +113,5 @@ def preview_of(key: str, content_type: str) -> Preview | None:
 
 
 def download_name(key: str) -> str:
-    """Of the file that a download makes."""
+    """Return the file name to use when downloading the key."""
     return key.rstrip("/").rpartition("/")[2] or "download"

@@ -1,4 +1,4 @@
-"""Presigned URLs for the browsers of console users. Pure. Paths are signed as they are sent."""
+"""Creates presigned URLs for console users. Paths are signed exactly as they are sent."""
 
 from __future__ import annotations
 
@@ -33,8 +33,11 @@ def presign(
     expires_seconds: int,
     now_seconds: float,
 ) -> str:
-    """Path and query with the signature. `headers`: those that must be sent exactly so, by lower-case name, `host`
-    among them; `path` is percent-encoded already."""
+    """Return the path with a presigned query string.
+
+    `path` must already be percent-encoded. `headers` holds the headers to sign by lowercase name, including `host`; the
+    request must send them unchanged.
+    """
     written = presigned_query(
         Credential(signing_key.access_key, signing_key.secret_key, signing_key.token),
         signing_key.region,

@@ -1,4 +1,4 @@
-"""What people change in buckets by the console, in the audit trail. The store's access logs name the identity."""
+"""Records console users' changes to buckets in the audit trail. The S3 access logs show the identity they used."""
 
 from __future__ import annotations
 
@@ -12,6 +12,6 @@ from control.services.origin import Origin
 
 
 def note(origin: Origin, action: str, bucket: Bucket, key: str, **what: Any) -> None:
-    """`bucket.tenant` should be there."""
+    """Write an audit entry for an action on a key. `bucket.tenant` should already be loaded."""
     with transaction.atomic():
         audit.record(origin, action, f"{bucket.name}/{key}", tenant=bucket.tenant.name, after=what)

@@ -1,6 +1,7 @@
-"""Uploads as a browser does them: it sends the bytes to the store itself, with URLs that are signed one by one.
+"""Supports browser uploads, which send data directly to the S3 port using a presigned URL for each request.
 
-Small files go in one request, larger ones in parts, which can be repeated and go on after the connection was lost.
+Small files use a single request. Larger files use a multipart upload, which can retry parts and resume after a lost
+connection.
 """
 
 from __future__ import annotations
@@ -15,11 +16,11 @@ from control.objects.previews import OCTETS
 
 MIB: Final = 1024 * 1024
 WHOLE_BYTES: Final = 16 * MIB
-"""Up to here a file is sent in one request: repeating it costs little."""
+"""The size of the largest file sent in a single request, which is still cheap to retry."""
 PART_BYTES: Final = 16 * MIB
 MAX_PARTS: Final = 10_000
 URL_SECONDS: Final = 3600
-"""To begin one request; a slow one may take longer."""
+"""The lifetime of a presigned URL. A request must start within this time but may finish later."""
 _PAGE_OF_PARTS: Final = 1_000
 
 
@@ -27,9 +28,9 @@ _PAGE_OF_PARTS: Final = 1_000
 class Uploads:
     objects: BucketObjects
     endpoint: str
-    """URL of the S3 port as the browser reaches it."""
+    """The URL at which the browser reaches the S3 port."""
     origin: str
-    """Of the page that sends."""
+    """The origin of the uploading page."""
 
     def exists(self, key: str) -> bool:
         try:
@@ -41,7 +42,7 @@ class Uploads:
         return True
 
     def begin(self, key: str, size: int, content_type: str) -> dict[str, Any]:
-        """Either the URL of the only request, or the upload's id and the size of its parts."""
+        """Start an upload. Return a presigned URL for a small file, or the upload ID and part size for a large one."""
         if size <= WHOLE_BYTES:
             return self.whole(key)
         headers = {} if content_type in OCTETS else {"content-type": content_type}
@@ -55,7 +56,7 @@ class Uploads:
         return {"url": self._url("PUT", key, ("partNumber", str(number)), ("uploadId", upload_id))}
 
     def parts(self, key: str, upload_id: str) -> dict[str, Any]:
-        """Those that have arrived: number -> ETag. `{"gone": true}` where the upload has ended."""
+        """Return the ETags of the uploaded parts by number, or `{"gone": true}` if the upload no longer exists."""
         found: dict[int, str] = {}
         marker = 0
         while True:
@@ -71,7 +72,10 @@ class Uploads:
                 return {"parts": found}
 
     def finish(self, key: str, upload_id: str) -> dict[str, Any]:
-        """The browser sends the list of parts itself: joining them can take longer than a page may."""
+        """Return a presigned URL for CompleteMultipartUpload.
+
+        The browser sends that request itself, because it can take longer than a console request is allowed to.
+        """
         return {"url": self._url("POST", key, ("uploadId", upload_id))}
 
     def cancel(self, key: str, upload_id: str) -> dict[str, Any]:
@@ -83,7 +87,7 @@ class Uploads:
         return {}
 
     def probe(self) -> dict[str, Any]:
-        """A URL that only shows whether the browser reaches the store."""
+        """Return a URL with which the browser can test whether the S3 port is reachable."""
         return {"url": self._url("HEAD", "")}
 
     def _url(self, method: str, key: str, *query: tuple[str, str]) -> str:
@@ -93,5 +97,5 @@ class Uploads:
 
 
 def part_bytes(size: int) -> int:
-    """Whole MiB, so that at most 10,000 parts are needed."""
+    """Return a part size, in whole MiB, that splits `size` bytes into at most 10,000 parts."""
     return max(PART_BYTES, -(-size // (MAX_PARTS * MIB)) * MIB)
