@@ -1,1 +1,1 @@
-"""Relationships in the global database: writing, reading, checking. `dataplane/authz` says what follows from them."""
+"""Stores, reads and checks relationships in the global database. `dataplane/authz` evaluates permissions."""

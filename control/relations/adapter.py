@@ -1,4 +1,7 @@
-"""`dataplane.authz.port` over Django. What S3 asks has threads of its own, and waits for no long look-up."""
+"""Implements `dataplane.authz.port` with Django.
+
+Checks for S3 requests have their own threads, so they never wait behind long lookups.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,10 @@ WRITE_THREADS: Final = 2
 
 
 class DjangoRelations:
-    """Belongs to the event loop it is first used on. Call `close()` when the process ends."""
+    """The asynchronous interface to stored relationships.
+
+    It is bound to the event loop that first uses it. Call `close()` at shutdown.
+    """
 
     def __init__(self) -> None:
         self._readers = OrmThreads("relations-read", READ_THREADS, repeatable=True)
@@ -97,7 +103,10 @@ class DjangoRelations:
     async def changes(
         self, after: ChangePlace, last: int, bucket_ids: Sequence[int]
     ) -> AsyncIterator[tuple[int, list[RelationChange]]]:
-        """Raises `ChangesDropped`."""
+        """Yield batches of the changes after `after` up to `last`, each with the position reached.
+
+        Raises `ChangesDropped` if `after` is older than the retention period.
+        """
         if after.since < (kept_since := datetime.now(UTC) - KEPT):
             raise ChangesDropped(kept_since)
         number = after.number
@@ -115,7 +124,10 @@ class DjangoRelations:
 
 
 class DjangoPermissions:
-    """As `DjangoRelations`."""
+    """The asynchronous permission checker for S3 requests.
+
+    It is bound to the event loop that first uses it. Call `close()` at shutdown.
+    """
 
     def __init__(self) -> None:
         self._threads = OrmThreads("permissions", READ_THREADS, repeatable=True)

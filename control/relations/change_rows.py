@@ -1,7 +1,7 @@
-"""What changed in relationships and schemas, for those who watch: written with each change, kept for a day.
+"""The log of relationship and schema changes that watchers read. Entries are retained for a day.
 
-The writers of a tenant commit one after the other from `record` on, so the numbers of its changes are committed in
-their order: whoever has seen one has seen all before it.
+`record` serializes a tenant's writers until they commit, so the tenant's changes commit in ID order. A reader that sees
+one change also sees all earlier ones.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ from dataplane.metadata.journal.horizon import HOLDER, epoch_of, look_at
 
 TABLE: Final = Row._meta.db_table
 AT_ONCE: Final = 100
-"""Changes of up to a thousand relationships each."""
+"""The maximum number of changes read per query. Each can contain up to a thousand relationships."""
 _SLACK: Final = timedelta(hours=1)
 _DROPPED_AT_ONCE: Final = 20
-"""By each change, so that what is kept stays small without any other work."""
+"""The maximum number of expired entries that each write deletes. This keeps the log small without a cleanup job."""
 
 _IN_ORDER = f"SELECT pg_advisory_xact_lock(hashtextextended('{TABLE}', %s))"
 _RECORD = f"""
@@ -46,7 +46,10 @@ _FOLLOWING = f"""
 
 
 def record(tenant_id: int, updates: Iterable[Update] = (), *, of_schema: bool = False) -> None:
-    """The last step of a transaction: others wait until it ends."""
+    """Append an entry to the change log.
+
+    Call this last in a transaction, because it blocks the tenant's other writers until the transaction ends.
+    """
     values: dict[str, Any] = {
         "tenant": tenant_id,
         "kept": KEPT + _SLACK,
@@ -59,24 +62,28 @@ def record(tenant_id: int, updates: Iterable[Update] = (), *, of_schema: bool = 
 
 
 def look() -> tuple[Look, str]:
-    """At the order of all tenants' changes, and the database's epoch."""
+    """Return the current position and transaction horizon of the log for all tenants, and the database epoch."""
     [(next_xid, horizon_xid, number, now, epoch)] = _rows(_LOOK)
     return Look(next_xid, horizon_xid, number, now), epoch
 
 
 def oldest_writer() -> list[Any]:
-    """The transaction that watches wait for."""
+    """Return a description of the oldest open write transaction, which watchers have to wait for."""
     return _rows(HOLDER.decode())
 
 
 def latest(tenant_id: int) -> Moment:
-    """Ask first and read then: what follows the moment may be in what was read, and nothing else is missing there."""
+    """Return the tenant's current position in the change log.
+
+    Call this before reading relationships. The read then includes every change up to the position, and possibly later
+    ones.
+    """
     [row] = _rows(_LATEST, [tenant_id])
     return Moment(*row)
 
 
 def following(tenant_ids: Collection[int], after: int, last: int) -> list[RelationChange]:
-    """In order, up to `AT_ONCE` of them."""
+    """Return up to `AT_ONCE` of the tenants' changes with IDs in the range (`after`, `last`], in order."""
     rows = _rows(_FOLLOWING, [list(tenant_ids), after, last])
     return [
         RelationChange(number, created, tenant_id, read_updates(text), of_schema)

@@ -1,4 +1,4 @@
-"""Answers whether somebody has a permission, who has it, and on what: always as of now."""
+"""Checks permissions and looks up permitted subjects and objects, always against the current relationships."""
 
 from __future__ import annotations
 
@@ -23,26 +23,26 @@ from dataplane.authz.tree import Branch, Operation, Tree, expand
 from dataplane.errors import DomainError, InvalidArgument, OperationAborted, OverLimit
 
 AT_ONCE: Final = 200
-"""Objects that are checked together."""
+"""The number of objects checked in one batch."""
 CANDIDATES: Final = 10_000
-"""Objects that are looked for together, where all of them are wanted."""
+"""The maximum number of candidate objects per type when all results are needed at once."""
 FIRST_CANDIDATES: Final = 2_000
 MOST_CANDIDATES: Final = 100_000
-"""Where they are wanted one after the other."""
+"""The number of candidate objects fetched by each query after the first in a paginated lookup."""
 TRIES: Final = 5
-"""Where the schema changes between our reading it and the relationships."""
+"""The maximum number of attempts when the schema changes during a check."""
 
 Asked: TypeAlias = tuple[Thing, str]
 """An object, and a relation or permission on it."""
 
 
 def check(tenant_id: int, question: Question) -> Answer:
-    """Raises `NotDefined`, `OverLimit`, `InvalidArgument`."""
+    """Evaluate one permission check. Raises `NotDefined`, `OverLimit` or `InvalidArgument`."""
     return check_things(tenant_id, question.subject, [question.thing], question.name, question.context)[0]
 
 
 def check_all(tenant_id: int, questions: Sequence[Question]) -> list[Answer | DomainError]:
-    """An answer or an error for each. Questions that differ in their object alone are answered together."""
+    """Return a result or an error for each check. Checks that differ only in their object are evaluated together."""
     alike: dict[str, list[int]] = {}
     for number, question in enumerate(questions):
         key = (str(question.subject), question.name, question.thing.type, sorted(question.context.items()))
@@ -64,7 +64,7 @@ def check_all(tenant_id: int, questions: Sequence[Question]) -> list[Answer | Do
 def check_things(
     tenant_id: int, subject: Subject, things: Sequence[Thing], name: str, context: Mapping[str, Any]
 ) -> list[Answer]:
-    """Return for each thing whether the subject has the relation or permission on it, or inherits it as in S3."""
+    """Return for each object whether the subject has the relation or permission, directly or by S3 inheritance."""
     if subject.id == EVERYONE:
         raise InvalidArgument("subject", str(subject), "ask about one subject, not about everyone")
     inherited = inherited_from(tenant_id, things, name)
@@ -81,8 +81,10 @@ def check_things(
 
 
 def held(tenant_id: int, subject: Subject, things: Sequence[Thing], names: Collection[str]) -> list[frozenset[str]]:
-    """For each of the things, those of the relations and permissions that the subject has on it for certain. What the
-    schema does not define nobody has."""
+    """Return, for each object, those of `names` that the subject definitely has on it.
+
+    Relations and permissions that the schema does not define are omitted.
+    """
 
     def asked(schema: Schema) -> list[Asked]:
         if subject.type not in schema.definitions:
@@ -99,7 +101,7 @@ def _answers(
     asked: Callable[[Schema], Sequence[Asked]],
     conditions_of: Callable[[Schema], Conditions],
 ) -> dict[Asked, Answer]:
-    """`asked`: what the schema lets one ask."""
+    """Evaluate the checks that `asked` derives from the schema, retrying if the cached schema is stale."""
     changed_at, schema = schemas.current(tenant_id)
     for _ in range(TRIES):
         try:
@@ -125,8 +127,10 @@ def _answers(
 
 
 class Resources:
-    """Objects of the type on which the subject of the question has the permission, by id in byte order, some at a time.
-    The thing of the question does not matter."""
+    """A paginated lookup of the objects of a type on which a subject has a permission.
+
+    Results are in byte order of their IDs. The object in `question` is ignored.
+    """
 
     def __init__(self, tenant_id: int, type_name: str, question: Question, *, after: str = "") -> None:
         self._tenant_id = tenant_id
@@ -139,7 +143,7 @@ class Resources:
         self._whole = False
 
     def page(self) -> list[tuple[str, Answer]]:
-        """Empty: there are no more. Where this raises, it can be called again."""
+        """Return the next page, or an empty list at the end. The call can be retried after an exception."""
         question = self._question
         while some := self._next():
             things = [Thing(self._type, each) for each in some]
@@ -152,7 +156,10 @@ class Resources:
         return []
 
     def _next(self) -> Sequence[str]:
-        """To find candidates takes as long for a few as for all: the first are soon there, then many are brought."""
+        """Return the next batch of candidate IDs.
+
+        The query costs about the same for any limit, so a small first fetch is followed by large ones.
+        """
         if self._checked == len(self._candidates) and not self._whole:
             after = self._candidates[-1] if self._candidates else self._after
             found = objects_above(self._tenant_id, self._question.subject, self._type, after=after, limit=self._at_once)
@@ -162,7 +169,7 @@ class Resources:
 
 
 def resources(tenant_id: int, type_name: str, question: Question, *, after: str = "") -> Iterator[tuple[str, Answer]]:
-    """As `Resources`, one by one."""
+    """Yield the results of a `Resources` lookup one at a time."""
     found = Resources(tenant_id, type_name, question, after=after)
     while page := found.page():
         yield from page
@@ -171,9 +178,9 @@ def resources(tenant_id: int, type_name: str, question: Question, *, after: str 
 def things_with(
     tenant_id: int, subject: Subject, name: str, *, types: Sequence[str], id_prefix: str, limit: int
 ) -> list[Thing]:
-    """Objects of the types on which the subject has the permission for certain, and whose ids begin with `id_prefix`.
+    """Return the objects of `types` with IDs starting with `id_prefix` on which the subject definitely has `name`.
 
-    Raises `OverLimit` where there are more than `limit`.
+    Raises `OverLimit` if there are more than `limit`.
     """
     just_before = id_prefix and id_prefix[:-1] + chr(ord(id_prefix[-1]) - 1) + "\x7f"
     found: list[Thing] = []
@@ -191,8 +198,10 @@ def things_with(
 
 
 def subjects(tenant_id: int, question: Question) -> list[FoundSubject]:
-    """Those of the type and relation of the question's subject that have the permission, by id; everyone first, where a
-    relationship lets everyone in. The subject's id does not matter."""
+    """Return the subjects that have the permission, sorted by ID, with the wildcard first if it applies.
+
+    The subject in `question` gives the type and relation to look for. Its ID is ignored.
+    """
     thing, name = question.thing, question.name
     type_name, relation = question.subject.type, question.subject.relation
     with _one_snapshot():
@@ -213,7 +222,7 @@ def subjects(tenant_id: int, question: Question) -> list[FoundSubject]:
 
 
 def expanded(tenant_id: int, thing: Thing, name: str) -> Tree:
-    """How the permission comes about, with the subjects that its relations name."""
+    """Return the expansion tree of a permission, including the subjects of its relations."""
     with _one_snapshot():
         schema = schemas.renewed(tenant_id)[1]
         _require(schema, thing.type, name)
@@ -229,7 +238,10 @@ def _with_containers(tenant_id: int, schema: Schema, thing: Thing, name: str) ->
 
 
 def _in_steps(tenant_id: int, first: Check, questions: Sequence[Asked]) -> tuple[datetime | None, dict[Asked, Answer]]:
-    """Who is in a set depends on permissions: only the evaluation shows which relationships matter next."""
+    """Evaluate checks by alternately loading relationships and evaluating them.
+
+    When set membership depends on permissions, only evaluation reveals which relationships are needed next.
+    """
     schema, facts, subject = first.schema, first.facts, first.subject
     wanted = {thing for thing, _ in questions}
     for _ in range(MAX_DEPTH):
@@ -261,7 +273,10 @@ def _conditions(schema: Schema, context: Mapping[str, Any]) -> Conditions:
 
 
 def _certain_conditions(schema: Schema) -> Conditions:
-    """For who says nothing of caveats. One that cannot be evaluated may or may not be met."""
+    """Return a caveat evaluator for callers without context.
+
+    A caveat that cannot be evaluated has an unknown result.
+    """
     met = _conditions(schema, {})
 
     def certain(relationship: Relationship) -> Answer:
@@ -275,7 +290,7 @@ def _certain_conditions(schema: Schema) -> Conditions:
 
 @contextmanager
 def _one_snapshot() -> Iterator[None]:
-    """All statements see the same relationships."""
+    """Open a read-only transaction in which all statements see the same snapshot."""
     with transaction.atomic():
         with connection.cursor() as cursor:
             cursor.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")

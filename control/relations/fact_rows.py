@@ -1,7 +1,8 @@
-"""Brings the relationships that decide whether a subject has a permission: few, whatever the tenant has.
+"""Loads only the relationships needed to check a permission, regardless of how many the tenant has.
 
-From the subject upwards, the sets that it is in; from the objects upwards, what arrows lead to. Of those objects only
-the relationships that name the subject, everyone or a set matter. One statement, so one snapshot.
+The query walks from the subject to the sets that contain it, and from the objects along the schema's arrows. For the
+objects reached, it loads only relationships to the subject, the wildcard or a set. It is a single statement and
+therefore sees one snapshot.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from dataplane.authz.schema import Schema
 from dataplane.errors import OverLimit
 
 MAX_FACTS: Final = 20_000
-"""Relationships that one check may need. Of a user in 10,000 groups it needs as many."""
+"""The maximum number of relationships loaded for one check. A user in 10,000 groups needs 10,000."""
 
 COLUMNS: Final = (
     "object_type, object_id, relation, subject_type, subject_id, subject_relation, caveat, context, expires"
@@ -30,15 +31,18 @@ _FACTS = """
         %s, %s, %s, %s, %s::text[], %s::text[], %s::text[], %s::text[], %s::text[], %s::text[], %s::text[], %s::text[]
     )
     """
-"""Its text is in the migration `0016_relation_facts`. Another one needs another name: nodes of two versions ask."""
+"""The call to the SQL function defined in migration `0016_relation_facts`.
+
+A changed function needs a new name, because nodes running different releases call it.
+"""
 
 
 def load_facts(
     tenant_id: int, schema: Schema, subject: Subject, things: Collection[Thing], *, sets: bool
 ) -> tuple[datetime | None, list[Relationship]]:
-    """When the schema was changed last, and the relationships. `sets`: also those that put the subject into sets.
+    """Return the schema's modification time and the relationships relevant to the subject and objects.
 
-    Raises `OverLimit`.
+    With `sets`, the subject's set memberships are included. Raises `OverLimit` above `MAX_FACTS` relationships.
     """
     parameters: list[Any] = [
         tenant_id,
@@ -60,7 +64,7 @@ def load_facts(
 
 
 def relationship_of(row: Sequence[Any]) -> Relationship:
-    """`COLUMNS` as a value."""
+    """Convert a row of `COLUMNS` to a `Relationship`."""
     object_type, object_id, relation, subject_type, subject_id, subject_relation, caveat, context, expires = row
     subject = Subject(subject_type, subject_id, subject_relation)
     return Relationship(Thing(object_type, object_id), relation, subject, caveat, _json(context), expires)

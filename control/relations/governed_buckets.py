@@ -1,4 +1,4 @@
-"""The switch of a bucket that lets relationships open it."""
+"""Manages the per-bucket setting that lets relationships grant access."""
 
 from __future__ import annotations
 
@@ -17,11 +17,14 @@ from dataplane.contracts import DocumentKind
 
 _ON: Final = "on"
 IS_ON: Final = Exists(BucketDocument.objects.filter(bucket=OuterRef("pk"), kind=DocumentKind.RELATIONS))
-"""For a query of buckets."""
+"""A bucket query expression that is true if relationship-based access is enabled."""
 
 
 def switch(bucket: Bucket, *, on: bool, origin: Origin) -> Bucket:
-    """A tenant without a schema gets the ready one. Every worker knows within a second."""
+    """Enable or disable relationship-based access to a bucket.
+
+    Enabling installs the built-in schema if the tenant has none. The change reaches all workers within a second.
+    """
     if on and not schemas.read(bucket.tenant_id):
         schemas.write(bucket.tenant, READY_SCHEMA, origin=origin)
     return bucket_documents.put(bucket, DocumentKind.RELATIONS, _ON if on else None, origin=origin)
@@ -32,7 +35,7 @@ def is_on(bucket: Bucket) -> bool:
 
 
 def is_defined(tenant_id: int) -> bool:
-    """Whether the tenant's schema has any permission that opens a bucket or what is in it."""
+    """Return whether the tenant's schema defines any S3 permission on buckets, folders or objects."""
     schema = schemas.renewed(tenant_id)[1]
     return any(schema.names(kind, name) for kind in (BUCKET, FOLDER, OBJECT) for name in PERMISSIONS)
 

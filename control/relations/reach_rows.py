@@ -1,4 +1,7 @@
-"""What relationships reach, upwards from a subject and downwards from an object: what permissions give, and more."""
+"""Traverses the relationship graph from a subject or an object.
+
+The results are a superset of what permissions allow.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +46,7 @@ _BELOW = f"""
 
 
 def objects_above(tenant_id: int, subject: Subject, type_name: str, *, after: str, limit: int) -> list[str]:
-    """Ids of objects of a type, in byte order."""
+    """Return the IDs of the objects of a type that are reachable from the subject, in byte order."""
     parameters: dict[str, Any] = {
         "tenant": tenant_id,
         "type": subject.type,
@@ -58,7 +61,7 @@ def objects_above(tenant_id: int, subject: Subject, type_name: str, *, after: st
 
 
 def relationships_below(tenant_id: int, things: Sequence[Thing]) -> list[Relationship]:
-    """Return the relationships that can be reached from the things. Raises `OverLimit`."""
+    """Return the relationships reachable from the objects. Raises `OverLimit` above `MAX_BELOW`."""
     types, ids = [thing.type for thing in things], [thing.id for thing in things]
     with connection.cursor() as cursor:
         cursor.execute(_BELOW, {"tenant": tenant_id, "types": types, "ids": ids})

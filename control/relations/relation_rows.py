@@ -1,4 +1,4 @@
-"""Rows of relationships: written many at a time, found by parts. Called inside the transaction of its caller."""
+"""Writes relationship rows in batches and queries them by filter, within the caller's transaction."""
 
 from __future__ import annotations
 
@@ -55,7 +55,10 @@ _CONDITIONS: Final = {
 
 
 def learn_size() -> None:
-    """The server looks at a table about once a minute, and plans checks for the size that it had then."""
+    """Run ANALYZE if the table has grown substantially.
+
+    PostgreSQL refreshes statistics only about once a minute, and would plan checks for the old size until then.
+    """
     with connection.cursor() as cursor:
         cursor.execute(_HAS_GROWN)
         if cursor.fetchone() == (True,):
@@ -67,19 +70,23 @@ def touch(tenant_id: int, relationships: Sequence[Relationship]) -> None:
 
 
 def create(tenant_id: int, relationships: Sequence[Relationship]) -> int:
-    """How many were made: not those that there are already."""
+    """Insert relationships and return how many were created, not counting those that already exist."""
     return _run(_CREATE, _values(tenant_id, relationships))
 
 
 def remove(tenant_id: int, relationships: Sequence[Relationship]) -> list[Relationship]:
-    """Those that there were, without caveats and expirations."""
+    """Delete relationships and return those that existed, without their caveats and expirations."""
     with connection.cursor() as cursor:
         cursor.execute(_REMOVE, _values(tenant_id, relationships))
         return [parse_relationship(text) for (text,) in cursor.fetchall()]
 
 
 def remove_matching(tenant_id: int, which: Filter, *, limit: int | None) -> int:
-    """How many there were: they may be millions, so the changes are recorded where they are. The caller is alone."""
+    """Delete the relationships that match a filter and return their number.
+
+    There may be millions, so the same statement writes the change log. The caller must hold the tenant's exclusive
+    schema lock.
+    """
     where, values = _where(tenant_id, which)
     rows = f"SELECT r.ctid FROM control_relation r WHERE {where} ORDER BY {_KEY} LIMIT %(limit)s FOR UPDATE"
     statement = f"""
@@ -100,7 +107,7 @@ def remove_matching(tenant_id: int, which: Filter, *, limit: int | None) -> int:
 
 
 def find(tenant_id: int, which: Filter, *, limit: int, after: Relationship | None = None) -> list[Relationship]:
-    """In the order of their parts."""
+    """Return the unexpired relationships that match a filter, in primary key order."""
     where, values = _where(tenant_id, which)
     if after is not None:
         where += f" AND ({_KEY}) > (%(after)s)".replace("%(after)s", ", ".join(f"%(after_{n})s" for n in range(6)))

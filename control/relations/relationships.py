@@ -1,4 +1,4 @@
-"""Changes relationships, and reads them as they were written. One transaction a call: all of it, or none."""
+"""Writes, deletes and reads stored relationships. Each call is atomic."""
 
 from __future__ import annotations
 
@@ -24,13 +24,16 @@ from dataplane.authz.schema_rules import check_fits
 from dataplane.errors import InvalidArgument, OverLimit, PreconditionFailed, RelationshipExists
 
 MANY: Final = 500
-"""Updates of one call that are taken for a part of a load."""
+"""The number of updates at which a call is treated as part of a bulk load."""
 AUDITED: Final = 20
-"""Relationships that the audit record of a change names; it says how many there were."""
+"""The maximum number of relationships listed in an audit entry, which also records the total."""
 
 
 def write(tenant: Tenant, updates: Sequence[Update], conditions: Sequence[Condition] = (), *, origin: Origin) -> None:
-    """Raises `InvalidArgument`, `PreconditionFailed`, `RelationshipExists`."""
+    """Apply updates atomically if all conditions hold.
+
+    Raises `InvalidArgument`, `PreconditionFailed` or `RelationshipExists`.
+    """
     if len(updates) > MAX_UPDATES or len(conditions) > MAX_UPDATES:
         raise InvalidArgument("updates", max(len(updates), len(conditions)), f"at most {MAX_UPDATES} are made at once")
     _check_each_once(updates)
@@ -79,9 +82,9 @@ def delete(
     partly: bool = False,
     origin: Origin,
 ) -> tuple[int, bool]:
-    """How many were deleted, and whether these were all. Without `partly` there must not be more than `limit`.
+    """Delete matching relationships, and return their number and whether all matches were deleted.
 
-    Raises `OverLimit`, `PreconditionFailed`.
+    Raises `OverLimit` if more than `limit` match and `partly` is false, and `PreconditionFailed` if a condition fails.
     """
     with transaction.atomic():
         schemas.held(tenant.pk, alone=True)

@@ -1,4 +1,4 @@
-"""The schema of a tenant's relationships. Each process parses it once, for as long as it stays the same."""
+"""Stores each tenant's relationship schema. Each process caches the parsed schema until it changes."""
 
 from __future__ import annotations
 
@@ -23,18 +23,21 @@ from dataplane.authz.schema_text import parse_schema
 from dataplane.errors import NoSuchResource
 
 KEPT: Final = 1_000
-"""Schemas parsed and kept a process."""
+"""The maximum number of parsed schemas cached per process."""
 
 _known: dict[int, tuple[datetime | None, Schema]] = {}
 
 
 def read(tenant_id: int) -> str:
-    """Empty where there is none."""
+    """Return the tenant's schema text, or an empty string if it has none."""
     return RelationSchema.objects.filter(tenant_id=tenant_id).values_list("text", flat=True).first() or ""
 
 
 def current(tenant_id: int) -> tuple[datetime | None, Schema]:
-    """With when it was changed, None where there is none. What this process knows may be old: `renewed` reads it."""
+    """Return the modification time and the parsed schema from the cache.
+
+    The time is None if the tenant has no schema. The result may be stale; `renewed` reloads it.
+    """
     return _known.get(tenant_id) or renewed(tenant_id)
 
 
@@ -48,7 +51,10 @@ def renewed(tenant_id: int) -> tuple[datetime | None, Schema]:
 
 
 def held(tenant_id: int, *, alone: bool) -> Schema:
-    """The schema, unchanged until the transaction ends. `alone`: so are the relationships, but for this transaction."""
+    """Lock the schema until the transaction ends, and return it.
+
+    With `alone`, the lock also excludes other writers of the tenant's relationships.
+    """
     with connection.cursor() as cursor:
         mode = "UPDATE" if alone else "SHARE"
         cursor.execute(f"SELECT changed_at FROM control_relationschema WHERE tenant_id = %s FOR {mode}", [tenant_id])
@@ -58,7 +64,10 @@ def held(tenant_id: int, *, alone: bool) -> Schema:
 
 
 def write(tenant: Tenant, text: str, *, origin: Origin) -> Schema:
-    """Raises `InvalidArgument`, and `SchemaInUse` where there are relationships that it has no place for."""
+    """Validate and store a tenant's schema.
+
+    Raises `InvalidArgument` if it is invalid, and `SchemaInUse` if it no longer allows some existing relationships.
+    """
     schema = parse_schema(text)
     check_schema(schema)
     check_caveats(schema)
@@ -87,7 +96,7 @@ def write(tenant: Tenant, text: str, *, origin: Origin) -> Schema:
 
 
 def _gone(before: Schema, after: Schema) -> Iterator[tuple[str, QuerySet[Relation]]]:
-    """What relationships could be of and no longer can, and those that would be left over."""
+    """Yield each kind of relationship that the new schema no longer allows, with a query for its rows."""
     for definition in before.definitions.values():
         now = after.definitions.get(definition.name)
         for relation, subjects in definition.relations.items():
