@@ -1,5 +1,5 @@
-"""Every write of the control plane, one module a resource.
+"""The services that perform all control plane writes, one module per resource.
 
-Each service runs in a transaction of the global database that also holds its audit row and the notices that make
-every worker forget what changed. Console, REST, commands and the data plane's directory all come through here.
+Each service writes its change, audit entry and cache invalidation notices in one transaction of the global database.
+The console, the REST API, the commands and the data plane's directory all use these services.
 """

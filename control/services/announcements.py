@@ -1,7 +1,7 @@
-"""Tells every worker what to forget: a PostgreSQL notice that is delivered when, and only if, the change commits.
+"""Sends cache invalidations to all workers as PostgreSQL notifications, delivered only if the change commits.
 
-`control/invalidation.py` hears it. The payload is `KIND:KEY`, the key as the caches know it. The nodes of a cluster
-tell each other the same, for those that hear no notices.
+`control/invalidation.py` receives them. The payload is `KIND:KEY`, where KEY is the cache key. Cluster nodes also send
+the same notices to each other, for nodes that cannot receive database notifications.
 """
 
 from __future__ import annotations
@@ -18,17 +18,17 @@ CHANNEL = "anvil_invalidate"
 
 class Changed(enum.StrEnum):
     BUCKET = "bucket"
-    """Key: the bucket's name."""
+    """A bucket changed. The key is its name."""
     CREDENTIAL = "credential"
-    """Key: the access key."""
+    """A credential changed. The key is its access key."""
     APP = "app"
-    """Key: the app's id. Its rights or its state changed."""
+    """An app's permissions or state changed. The key is its ID."""
     ENCRYPTION_KEY = "encryption_key"
-    """Key: the id of its tenant."""
+    """An encryption key changed. The key of the notice is the tenant's ID."""
     TENANT = "tenant"
-    """Key: the tenant's id."""
+    """A tenant changed. The key is its ID."""
     TRACE = "trace"
-    """Key: the number of somebody who watches live requests."""
+    """A live request trace changed. The key is the watcher's ID."""
 
 
 def announce(kind: Changed, key: str | int) -> None:

@@ -1,4 +1,4 @@
-"""Writes the audit trail. Called inside the transaction of the change it tells of; holds no secret, ever."""
+"""Writes audit entries in the transaction of the change that they record. Entries must never contain secrets."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from control.services.origin import Origin
 
 
 def snapshot(row: models.Model, *fields: str) -> dict[str, Any]:
-    """The named fields of a row as JSON values. The caller names them, so that no secret slips in."""
+    """Return the given fields of a row as a dictionary. Fields are listed explicitly to keep secrets out."""
     return {field: getattr(row, field) for field in fields}
 
 

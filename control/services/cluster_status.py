@@ -1,7 +1,6 @@
-"""How the cluster stands: its nodes with their stores, what is healed and moved, and what is not as it should be.
+"""Reports the status of the cluster: its nodes, stores, healing progress and problems.
 
-Put together from the rows of nodes and stores, from what the node here hears of the others, and from `repair_status`.
-Must not know: files, how members are found.
+The report combines the node and store rows, this node's view of the membership, and `repair_status`.
 """
 
 from __future__ import annotations
@@ -30,13 +29,16 @@ from dataplane.metadata.redundancy.held_shards import Amount
 class NodeStatus:
     row: Node
     member: str
-    """`alive`, `suspect` (it does not answer), `dead`, `left` (stopped in order), `apart` (it runs, and is not reached
-    from here), `unknown` (nobody here has heard of it); "" for a node that runs alone, or is of another region."""
+    """The node's membership state as seen from this node.
+
+    It is `alive`, `suspect` (not responding), `dead`, `left` (stopped cleanly), `apart` (running but unreachable from
+    here) or `unknown` (never seen). It is "" for a standalone node or a node in another region.
+    """
     stores: Sequence[Store]
-    """Without those that were removed, unless it was drained."""
+    """The node's stores. Removed stores are omitted while the node is active."""
     room: Room
     held: Amount | None
-    """On its stores, as counted last; None where that is not known."""
+    """The data on the node's stores at the last count, or None if unknown."""
 
     @property
     def name(self) -> str:
@@ -44,7 +46,7 @@ class NodeStatus:
 
     @property
     def state(self) -> str:
-        """`active`, `draining`, `drained` (it may be removed), `removed`."""
+        """The lifecycle state: `active`, `draining`, `drained` (ready for removal) or `removed`."""
         if self.row.state == NodeState.DRAINING and all(store.state == StoreState.REMOVED for store in self.stores):
             return "drained"
         return self.row.state
@@ -52,27 +54,27 @@ class NodeStatus:
 
 @dataclass(frozen=True, slots=True)
 class Healing:
-    """Of this region."""
+    """The progress of shard repairs and moves in this region."""
 
     pause: Pause | None
     waiting: Mapping[RepairReason, Amount]
-    """Shards by what was reported of them, without those on lost stores."""
+    """The shards queued for repair, by reported reason, excluding those on lost stores."""
     lost: Amount
-    """On stores that cannot be reached, as counted last."""
+    """The shards on unreachable stores at the last count."""
     leaving: Amount
-    """On stores that give theirs away."""
+    """The shards on stores that are being decommissioned."""
     rebalancing: Amount
-    """Still to be moved onto stores that were added or weigh more now, as far as the pass can tell."""
+    """An estimate of the shards still to be moved to added or reweighted stores."""
     done: Tally
     left_seconds: float | None
-    """Until nothing waits and nothing moves, at the rate of late; None where that is not known."""
+    """The estimated time until all repairs and moves finish at the recent rate, or None if unknown."""
 
     def shards(self, *reasons: RepairReason) -> int:
         return sum(self.waiting.get(reason, Amount()).shards for reason in reasons)
 
     @property
     def short(self) -> Amount:
-        """What is lost, out of reach, or was never written: without what only moves."""
+        """The shards that are lost, unreachable or were never written, excluding those that only need to move."""
         return _short(self.waiting) + self.lost
 
     @property
@@ -83,9 +85,9 @@ class Healing:
 @dataclass(frozen=True, slots=True)
 class ClusterStatus:
     nodes: Sequence[NodeStatus]
-    """Of this region, without those that were removed and are gone."""
+    """The nodes in this region, excluding removed nodes that have stopped."""
     room: Room
-    """Of all stores that take shards."""
+    """The combined capacity of all active stores."""
     healing: Healing
     repair: RepairStatus
     redundancy: Redundancy
@@ -93,7 +95,7 @@ class ClusterStatus:
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
-        """The numbers of those that are `full`, `away`, `leaving` or `read-only`."""
+        """The numbers of the stores that are `full`, `away`, `leaving` or `read-only`, by condition."""
         found: dict[str, list[int]] = {"full": [], "away": [], "leaving": [], "read-only": []}
         for store in self.repair.stores:
             if (state := unusual(store)) in found:
@@ -102,7 +104,7 @@ class ClusterStatus:
 
     @property
     def troubles(self) -> list[str]:
-        """What keeps the cluster from being as it should be; a drain or a rebalance is none."""
+        """The messages that describe the cluster's problems. A drain or rebalance is not a problem."""
         found = [_member_trouble(node) for node in self.nodes]
         said = {
             store.number for node, trouble in zip(self.nodes, found, strict=True) if trouble for store in node.stores
@@ -121,7 +123,7 @@ class ClusterStatus:
 
 
 def unusual(store: StoreStatus) -> str:
-    """`full`, `away`, `leaving`, `read-only`, or "" for a store that works as it should."""
+    """Return a store's abnormal condition (`full`, `away`, `leaving` or `read-only`), or "" if it has none."""
     if store.state != StoreState.ACTIVE:
         return store.state
     if store.read_only or store.lost is not None:
@@ -130,7 +132,7 @@ def unusual(store: StoreStatus) -> str:
 
 
 def nodes(region: str | None = None) -> list[NodeStatus]:
-    """Of one region, or of all; also those that were removed."""
+    """Return the status of the nodes in one region or all regions, including removed nodes."""
     home = installed().regional.region
     rows = Node.objects.select_related("region", "cell").order_by("region__name", "hostname", "node_id")
     if region is not None:
@@ -159,7 +161,7 @@ def _node(row: Node, states: Mapping[str, str] | None, count: Count | None) -> N
 
 
 def status() -> ClusterStatus:
-    """Of the region of this node. Raises django.db.Error where a database does not answer."""
+    """Return the cluster status for this node's region. Raises django.db.Error if a database is unavailable."""
     region = installed().regional.region
     repair = repair_status.status(region)
     found = [node for node in nodes(region) if node.state != "removed" or node.member in ("alive", "suspect")]
@@ -192,14 +194,14 @@ def _short(waiting: Mapping[RepairReason, Amount]) -> Amount:
 
 
 def _left_seconds(shards: int, per_second: float | None, rebalance_seconds: float | None) -> float | None:
-    """Repairs mend one shard of a blob mostly, and go on beside the rebalance."""
+    """Estimate the remaining healing time, assuming one shard per repair and a concurrent rebalance."""
     if (shards and not per_second) or rebalance_seconds is None:
         return None
     return max(shards / per_second if per_second else 0.0, rebalance_seconds)
 
 
 def _rebalancing(repair: RepairStatus, count: Count | None) -> tuple[Amount, float | None]:
-    """What the pass under way has yet to move, judged by what it has moved so far; and how long that takes."""
+    """Estimate the data and seconds remaining in the current rebalance from its progress so far."""
     one, everything = repair.rebalance, count.all if count is not None else Amount()
     if one.began is None or one.state not in ("running", "waiting") or not everything.shards:
         return Amount(), 0.0

@@ -1,4 +1,4 @@
-"""Reads which named constraint a refused write broke, so that a race ends in a domain error and not in a 500."""
+"""Identifies the constraint behind an IntegrityError, so that a race produces a domain error instead of a 500."""
 
 from __future__ import annotations
 

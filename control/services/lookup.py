@@ -1,4 +1,4 @@
-"""Finds rows by the names that people type; raises `NoSuchResource` or `NoSuchBucket` where there are none."""
+"""Looks up rows by their user-facing names, raising `NoSuchResource` or `NoSuchBucket` if there is no match."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def tenant_named(name: str) -> Tenant:
 
 
 def tenant_named_or_only(name: str | None) -> Tenant:
-    """Where there is only one tenant it need not be named."""
+    """Return the named tenant, or the only tenant if `name` is None."""
     if name is not None:
         return tenant_named(name)
     found = list(Tenant.objects.all()[:2])
@@ -34,7 +34,7 @@ def tenant_named_or_only(name: str | None) -> Tenant:
 
 
 def app_named(name: str, *, tenant_name: str | None = None) -> App:
-    """The tenant may be left out while one tenant only has an app of that name."""
+    """Return the named app. The tenant can be omitted if the name is unique across tenants."""
     apps = App.objects.select_related("tenant").filter(name=name)
     if tenant_name is not None:
         app = apps.filter(tenant=tenant_named(tenant_name)).first()
@@ -57,7 +57,7 @@ def credential_of(access_key: str) -> Credential:
 
 
 def key_named(name: str, *, tenant_name: str | None = None) -> EncryptionKey:
-    """By its name or id. The tenant may be left out while one tenant only has a key of that name."""
+    """Return the encryption key with the given name or ID. The tenant can be omitted if the name is unique."""
     keys = EncryptionKey.objects.select_related("tenant")
     if tenant_name is not None:
         keys = keys.filter(tenant=tenant_named(tenant_name))

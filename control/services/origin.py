@@ -1,4 +1,4 @@
-"""Who asks for a change, why, and in which request: given to every service, kept in the audit trail."""
+"""The actor, reason and request ID of a change, which every service records in the audit trail."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ REASON_LIMIT_CHARACTERS = 1_000
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """`actor` is `user:NAME`, `app:TENANT/NAME`, `role:TENANT/NAME/SESSION`, `command:SYSTEM USER` or `node:ID`."""
+    """The source of a change.
+
+    `actor` is `user:NAME`, `app:TENANT/NAME`, `role:TENANT/NAME/SESSION`, `command:SYSTEM USER` or `node:ID`.
+    """
 
     actor: str
     reason: str = ""

@@ -1,7 +1,7 @@
-"""What a first start makes in an empty global database: region, tenant, app with all rights, console user.
+"""Populates an empty global database with a region, a tenant, an app with full access and a console user.
 
-Idempotent, and safe when several nodes start at once. An administrator who later deletes the defaults does not get
-them back: a tenant and an app are made only where there is no tenant at all, a user only where there is none.
+Provisioning is idempotent and safe when several nodes start at once. The tenant and app are created only if no tenant
+exists, and the user only if no user exists, so defaults that an administrator has replaced are not recreated.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ _LOCK = 0x616E76696C_70  # "anvil" "p": the advisory lock that lets one node pro
 
 @dataclass(frozen=True, slots=True)
 class FirstSecrets:
-    """What a node will write into `credentials.env`.
+    """The initial credentials that a node writes to `credentials.env`.
 
-    Made before anything is provisioned, so that a node can put the file on disk first: a crash then loses no secret.
+    They are generated before provisioning so that the file can be written first, and a crash cannot lose a secret.
     """
 
     client_id: str
@@ -40,7 +40,7 @@ class FirstSecrets:
 
 @dataclass(frozen=True, slots=True)
 class Provisioned:
-    """What was made now; `None` where it was there before (its secret is nobody's to read again)."""
+    """The result of provisioning. Credentials that already existed are None, because secrets are shown only once."""
 
     region_created: bool
     client_id: str | None

@@ -1,1 +1,1 @@
-"""Tenants and what belongs to them: apps, credentials, grants, encryption keys, webhooks; and the console's users."""
+"""Services for console users, tenants, and tenants' apps, credentials, grants, encryption keys and webhooks."""

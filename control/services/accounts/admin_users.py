@@ -1,4 +1,4 @@
-"""People of the console and the REST API: making, changing, deleting. The last active super admin stays."""
+"""Creates, updates and deletes console and REST API users. The last active super admin cannot be removed."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _AUDITED = ("username", "email", "role", "is_active")
 def create(
     username: str, *, password: str, role: Role, origin: Origin, email: str = "", tenant: Tenant | None = None
 ) -> AdminUser:
-    """`tenant`: of a tenant admin."""
+    """Create a console user. `tenant` is required for a tenant admin and not allowed for other roles."""
     user = AdminUser(username=username, email=email, role=role, tenant=tenant)
     _validate_password(password, user)
     user.set_password(password)
@@ -46,7 +46,10 @@ def update(
     is_active: bool | None = None,
     tenant: Tenant | EllipsisType | None = ...,
 ) -> AdminUser:
-    """Sets what is given. Who is no tenant admin any more has no tenant, unless one is given: that is a mistake."""
+    """Update the given fields of a user.
+
+    For roles other than tenant admin, the tenant is cleared, and passing one is an error.
+    """
     with transaction.atomic():
         row, is_last = _locked(user)
         before = _snapshot(row)
@@ -71,7 +74,7 @@ def update(
 
 
 def set_password(user: AdminUser, *, password: str, origin: Origin) -> AdminUser:
-    """Ends the user's sessions and REST token."""
+    """Change a user's password, which invalidates their sessions and REST token."""
     with transaction.atomic():
         row, _ = _locked(user)
         _validate_password(password, row)
@@ -92,9 +95,9 @@ def delete(user: AdminUser, *, origin: Origin) -> None:
 
 
 def _locked(user: AdminUser) -> tuple[AdminUser, bool]:
-    """The row, and whether it is the only active super admin.
+    """Lock the user's row, and return it and whether the user is the only active super admin.
 
-    All super admins are locked with it, in one order: two who remove each other at once cannot both succeed.
+    All active super admins are locked in a fixed order, so two of them cannot remove each other concurrently.
     """
     wanted = models.Q(pk=user.pk) | models.Q(role=Role.SUPER_ADMIN, is_active=True)
     rows = {row.pk: row for row in AdminUser.objects.select_for_update().filter(wanted).order_by("pk")}
@@ -105,7 +108,7 @@ def _locked(user: AdminUser) -> tuple[AdminUser, bool]:
 
 
 def _snapshot(user: AdminUser) -> dict[str, Any]:
-    """With the tenant of those who have one."""
+    """Return the user's audited fields, including the tenant if there is one."""
     return audit.snapshot(user, *_AUDITED) | ({"tenant": user.tenant.name} if user.tenant else {})
 
 

@@ -1,4 +1,4 @@
-"""What buckets and tenants may use: from their rows to what the data plane keeps, and which numbers make sense."""
+"""Validates the quotas and rate limits of buckets and tenants, and converts them for the data plane."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ RATE_FIELDS: Final = (
 )
 
 Changes = Mapping[str, int | None]
-"""Field -> its new value; None lifts it. Fields that are not there stay as they are."""
+"""New limits by field name. None removes a limit, and omitted fields are left unchanged."""
 
 _MOST: Final = 1 << 60
 _LEAST_BYTES_PER_SECOND: Final = 1 << 20
-"""Below it the pauses between two pieces of a large object would outlast the patience of clients."""
+"""The lowest allowed bandwidth limit. Below it, clients would time out between the chunks of a large object."""
 
 _LEAST: Final = {
     "quota_bytes": 0,
@@ -38,7 +38,7 @@ _LEAST: Final = {
 
 
 def check(changes: Changes) -> None:
-    """Raises `InvalidArgument`."""
+    """Raise `InvalidArgument` if a limit is out of range."""
     for field, value in changes.items():
         least = _LEAST[field]
         if value is not None and not least <= value <= _MOST:
@@ -49,7 +49,7 @@ def check(changes: Changes) -> None:
 
 
 def check_burst(tenant: Tenant) -> None:
-    """Raises `InvalidArgument`."""
+    """Raise `InvalidArgument` if the tenant's burst size has no request rate or is too large for it."""
     rate, burst = tenant.requests_per_second, tenant.request_burst
     if burst is None:
         return
@@ -60,7 +60,7 @@ def check_burst(tenant: Tenant) -> None:
 
 
 def quotas_of(bucket: Bucket) -> Quotas | None:
-    """With those of its tenant, whose row is at hand."""
+    """Return the quotas of a bucket and its tenant, or None if there are none. `bucket.tenant` should be loaded."""
     tenant = bucket.tenant
     quotas = Quotas(Quota(bucket.quota_bytes, bucket.quota_objects), Quota(tenant.quota_bytes, tenant.quota_objects))
     return None if quotas == _NO_QUOTAS else quotas

@@ -1,4 +1,4 @@
-"""Apps: making (with a first credential), switching off and on, resetting the secret, deleting."""
+"""Creates, enables, disables and deletes apps, and resets their secrets."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def create(
     access_key: str | None = None,
     secret_key: str | None = None,
 ) -> IssuedCredential:
-    """A new app, without any right, and its first credential (`.credential.app` is the app)."""
+    """Create an app without permissions and return its first credential. The app is `.credential.app`."""
     validate_name(name, argument="app name")
     try:
         with transaction.atomic():
@@ -59,7 +59,7 @@ def set_enabled(app: App, *, enabled: bool, origin: Origin) -> App:
 
 
 def reset_secret(app: App, *, key_ring: KeyRing, origin: Origin, access_key: str | None = None) -> IssuedCredential:
-    """Resets the app's only credential, or the one named where it has several."""
+    """Replace the secret of an app's credential. `access_key` is required if the app has several."""
     found = list(app.credentials.select_related("app__tenant").order_by("pk"))
     if access_key is not None:
         found = [credential for credential in found if credential.access_key == access_key]
@@ -72,7 +72,7 @@ def reset_secret(app: App, *, key_ring: KeyRing, origin: Origin, access_key: str
 
 
 def delete(app: App, *, origin: Origin) -> None:
-    """Takes its credentials and grants along: they are refused everywhere within a second."""
+    """Delete an app with its credentials and grants, which stop working on all nodes within a second."""
     with transaction.atomic():
         row = _locked(app)
         grants = [str(grant) for grant in row.grants.all()]

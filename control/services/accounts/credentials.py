@@ -1,6 +1,6 @@
-"""Credentials: issuing, replacing the secret, switching off and on, deleting.
+"""Issues, enables, disables and deletes credentials, and resets their secrets.
 
-The clear secret exists in the value returned here, once, and nowhere else: not in the audit trail, not in a log.
+A new secret is returned once in plaintext and is never written to the audit trail or the logs.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ from dataplane.crypto.keys import KeyRing
 from dataplane.errors import NoSuchResource, QuotaExceeded
 
 CREDENTIALS_PER_APP_LIMIT = 10
-"""Two are needed to rotate without an interruption; more serve hosts with keys of their own."""
+"""The maximum number of credentials per app. Rotation without downtime needs two, and more allow one per host."""
 
 _AUDITED = ("access_key", "enabled", "key_id")
 
 
 @dataclass(frozen=True, slots=True)
 class IssuedCredential:
-    """A credential with its secret in clear, to be shown once. Client id and access key are the same."""
+    """A credential with its plaintext secret, to be shown once. The access key is also the client ID."""
 
     credential: Credential
     access_key: str
@@ -38,7 +38,7 @@ def new_access_key() -> str:
 
 
 def new_secret_key() -> str:
-    """Hexadecimal, so that no shell, URL or configuration file needs quoting."""
+    """Generate a secret key in hexadecimal, which needs no quoting in shells, URLs or configuration files."""
     return secrets.token_hex(32)
 
 
@@ -50,7 +50,7 @@ def issue(
     access_key: str | None = None,
     secret_key: str | None = None,
 ) -> IssuedCredential:
-    """Another credential for the app. The keys are generated unless a first start brings its own."""
+    """Add a credential to an app. The keys are generated unless supplied, as they can be on first start."""
     access_key = access_key or new_access_key()
     secret_key = secret_key or new_secret_key()
     key_id, sealed = key_ring.seal(secret_key.encode(), _context(access_key))
@@ -67,7 +67,7 @@ def issue(
 
 
 def reset_secret(credential: Credential, *, key_ring: KeyRing, origin: Origin) -> IssuedCredential:
-    """A new secret under the same access key; the old one is refused everywhere within a second."""
+    """Replace a credential's secret, keeping its access key. The old secret stops working within a second."""
     secret_key = new_secret_key()
     with transaction.atomic():
         row = _locked(credential)
@@ -102,13 +102,13 @@ def delete(credential: Credential, *, origin: Origin) -> None:
 
 
 def open_secret(credential: Credential, *, key_ring: KeyRing) -> str:
-    """The clear secret, for verifying signatures. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+    """Decrypt a credential's secret for signature verification. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
     sealed = bytes(credential.sealed_secret)
     return key_ring.open(credential.key_id, sealed, _context(credential.access_key)).decode()
 
 
 def _context(access_key: str) -> str:
-    """Binds a sealed secret to its row: swapped between rows, it does not open."""
+    """Return the encryption context that binds a secret to its row, so that it cannot be decrypted in another."""
     return f"credential:{access_key}"
 
 

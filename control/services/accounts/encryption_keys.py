@@ -1,6 +1,6 @@
-"""Named keys of tenants: making, rotating, switching off and on, deleting, and opening them for the data plane.
+"""Manages tenants' named encryption keys and decrypts them for the data plane.
 
-The clear key exists in the memory of nodes and nowhere else. An object that a key was deleted from is lost.
+Plaintext keys exist only in the memory of nodes. Deleting a key makes its objects permanently unreadable.
 """
 
 from __future__ import annotations
@@ -21,14 +21,17 @@ from dataplane.errors import AlreadyExists, InUse, NoSuchResource, QuotaExceeded
 from dataplane.seals import NamedKey
 
 VERSIONS_LIMIT = 1_000
-"""Of one key: all are in memory where it is used. A rotation a day takes three years to get there."""
+"""The maximum number of versions per key, all of which are held in memory.
+
+Daily rotation reaches it in about three years.
+"""
 KEYS_PER_TENANT_LIMIT = 10_000
 
 _AUDITED = ("name", "enabled")
 
 
 def create(tenant: Tenant, name: str, *, key_ring: KeyRing, origin: Origin) -> EncryptionKey:
-    """Raises `AlreadyExists`, `InvalidArgument`, `QuotaExceeded`."""
+    """Create a key with its first version. Raises `AlreadyExists`, `InvalidArgument` or `QuotaExceeded`."""
     validate_key_name(name)
     try:
         with transaction.atomic():
@@ -48,7 +51,7 @@ def create(tenant: Tenant, name: str, *, key_ring: KeyRing, origin: Origin) -> E
 
 
 def ensure(tenant_id: int, name: str, *, key_ring: KeyRing, origin: Origin) -> None:
-    """Makes the key unless it is there. Raises `InvalidArgument`, `QuotaExceeded`."""
+    """Create the key if it does not exist. Raises `InvalidArgument` or `QuotaExceeded`."""
     tenant = Tenant.objects.filter(pk=tenant_id).first()
     if tenant is not None and not EncryptionKey.objects.filter(tenant=tenant, name=name).exists():
         with contextlib.suppress(AlreadyExists):  # two first requests at a time
@@ -56,7 +59,7 @@ def ensure(tenant_id: int, name: str, *, key_ring: KeyRing, origin: Origin) -> N
 
 
 def rotate(key: EncryptionKey, *, key_ring: KeyRing, origin: Origin) -> EncryptionKey:
-    """New objects are wrapped by a new version; what older ones wrapped stays readable."""
+    """Add a key version for new objects. Objects encrypted with older versions remain readable."""
     with transaction.atomic():
         row = _locked(key)
         numbers = [version.number for version in row.versions.all()]
@@ -69,7 +72,7 @@ def rotate(key: EncryptionKey, *, key_ring: KeyRing, origin: Origin) -> Encrypti
 
 
 def set_enabled(key: EncryptionKey, *, enabled: bool, origin: Origin) -> EncryptionKey:
-    """Objects under a disabled key can be neither written nor read, everywhere within a second."""
+    """Enable or disable a key on all nodes within a second. Objects cannot be read or written with a disabled key."""
     with transaction.atomic():
         row = _locked(key)
         if row.enabled != enabled:
@@ -81,7 +84,7 @@ def set_enabled(key: EncryptionKey, *, enabled: bool, origin: Origin) -> Encrypt
 
 
 def delete(key: EncryptionKey, *, origin: Origin) -> None:
-    """For good, and with it every object it wrapped. Raises `InUse` unless it was disabled before."""
+    """Delete a key, making its objects permanently unreadable. Raises `InUse` unless the key is disabled."""
     with transaction.atomic():
         row = _locked(key)
         if row.enabled:
@@ -93,7 +96,7 @@ def delete(key: EncryptionKey, *, origin: Origin) -> None:
 
 
 def find(tenant_id: int, reference: str, *, key_ring: KeyRing) -> NamedKey | None:
-    """By id, or else by name. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+    """Return the decrypted key with the given ID or name, or None. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
     rows = EncryptionKey.objects.filter(tenant_id=tenant_id)
     key = rows.filter(pk=reference).first() if is_key_id(reference) else rows.filter(name=reference).first()
     if key is None:
@@ -112,7 +115,7 @@ def _add_version(key: EncryptionKey, number: int, key_ring: KeyRing) -> None:
 
 
 def _context(version: EncryptionKeyVersion) -> str:
-    """Binds a sealed key to its row: swapped between rows, it does not open."""
+    """Return the encryption context that binds a key version to its row, so that it cannot be decrypted in another."""
     return f"encryption key:{version.key_id}/{version.number}"
 
 

@@ -1,4 +1,4 @@
-"""Grants: what an app may do. Both directions reach every worker within a second."""
+"""Grants and revokes app permissions. Changes reach all workers within a second."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from control.services.origin import Origin
 from dataplane.errors import NoSuchResource, QuotaExceeded
 
 GRANTS_PER_APP_LIMIT = 1_000
-"""All of an app's grants ride in its principal and are looked through at each decision."""
+"""The maximum number of grants per app. All are loaded with its principal and scanned for each authorization."""
 
 
 def grant(app: App, *, action: str, resource: str, origin: Origin) -> tuple[Grant, bool]:
-    """The grant, and whether it is new: granting twice is no error."""
+    """Grant an action on a resource, and return the grant and whether it was created. The call is idempotent."""
     validate_action(action)
     validate_resource(resource)
     with transaction.atomic():
@@ -33,7 +33,7 @@ def grant(app: App, *, action: str, resource: str, origin: Origin) -> tuple[Gran
 
 
 def revoke(app: App, *, action: str, resource: str, origin: Origin) -> None:
-    """Raises `NoSuchResource` where exactly this grant does not exist."""
+    """Revoke a grant. Raises `NoSuchResource` unless both action and resource match exactly."""
     with transaction.atomic():
         owner = _locked(app)
         deleted, _ = owner.grants.filter(action=action, resource=resource).delete()

@@ -1,4 +1,4 @@
-"""S3 endpoints elsewhere that an administrator names for a tenant: making, changing, deleting, opening their keys."""
+"""Creates, updates and deletes a tenant's remote S3 endpoints, and decrypts their secret keys."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ _AUDITED = ("name", "url", "region", "access_key", "key_id", "paused")
 
 
 def create(tenant: Tenant, name: str, given: Mapping[str, str], *, key_ring: KeyRing, origin: Origin) -> Remote:
-    """`given` has all `FIELDS`. Raises `InvalidArgument`, `AlreadyExists`, `QuotaExceeded`."""
+    """Create a remote from `given`, which must contain all `FIELDS`.
+
+    Raises `InvalidArgument`, `AlreadyExists` or `QuotaExceeded`.
+    """
     validate_name(name, argument="remote name")
     remote = Remote(tenant=tenant, name=name)
     _take(remote, given, key_ring)
@@ -47,9 +50,9 @@ def create(tenant: Tenant, name: str, given: Mapping[str, str], *, key_ring: Key
 def update(
     remote: Remote, given: Mapping[str, str], *, key_ring: KeyRing, origin: Origin, paused: bool | None = None
 ) -> Remote:
-    """Set the given `FIELDS`, and `paused` unless it is None. Waiting tasks use the new values.
+    """Set the given `FIELDS`, and `paused` unless it is None.
 
-    Raise `InvalidArgument`.
+    Queued tasks use the new values. Raises `InvalidArgument` for an invalid value.
     """
     with transaction.atomic():
         row = Remote.objects.select_for_update(of=("self",)).select_related("tenant").filter(pk=remote.pk).first()
@@ -66,14 +69,14 @@ def update(
 
 
 def delete(remote: Remote, *, origin: Origin) -> None:
-    """Replication rules that name it fail until there is another one of its name."""
+    """Delete a remote. Replication rules that refer to it fail until a remote with the same name is created."""
     with transaction.atomic():
         _record(origin, "remote.delete", remote, before=audit.snapshot(remote, *_AUDITED))
         remote.delete()
 
 
 def open_secret(remote: Remote, *, key_ring: KeyRing) -> str:
-    """Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+    """Decrypt the remote's secret key. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
     return key_ring.open(remote.key_id, bytes(remote.sealed_secret), _context(remote)).decode()
 
 
@@ -96,7 +99,7 @@ def _take(remote: Remote, given: Mapping[str, str], key_ring: KeyRing) -> None:
 
 
 def _context(remote: Remote) -> str:
-    """Binds a sealed secret to its row: swapped between rows, it does not open."""
+    """Return the encryption context that binds a secret to its row, so that it cannot be decrypted in another."""
     return f"remote:{remote.tenant_id}/{remote.name}"
 
 

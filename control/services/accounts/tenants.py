@@ -1,4 +1,4 @@
-"""Tenants: making, limiting, switching off and on, deleting."""
+"""Creates, updates and deletes tenants, and sets their quotas and rate limits."""
 
 from __future__ import annotations
 
@@ -22,15 +22,15 @@ from control.services.origin import Origin
 from dataplane.errors import AlreadyExists, InUse, InvalidArgument, NoSuchResource
 
 BUCKET_LIMIT_CEILING = 1_000_000
-"""Above it, counting a tenant's buckets at each creation would be felt."""
+"""The highest allowed bucket limit. Above it, counting a tenant's buckets would noticeably slow each creation."""
 
 _MOST_NAMED = 5
-"""Of those who keep a tenant from being deleted."""
+"""The maximum number of console users listed in the error when they block a tenant's deletion."""
 _AUDITED = ("name", "enabled", "bucket_limit", "email")
 
 
 def find(names: Collection[str]) -> dict[str, str]:
-    """By what they were asked for, a name or an email address: the names of those that there are."""
+    """Map each given name or email address to its tenant's name, omitting those that match no tenant."""
     by_email = {name.lower(): name for name in names if "@" in name}
     rows = Tenant.objects.filter(Q(name__in=names) | Q(email__in=by_email)).values_list("name", "email")
     found = {}
@@ -60,7 +60,7 @@ def update(
     bucket_limit: int | None = None,
     email: str | None = None,
 ) -> Tenant:
-    """Sets what is given. A disabled tenant's credentials are refused everywhere within a second."""
+    """Update the given fields of a tenant. A disabled tenant's credentials stop working within a second."""
     if bucket_limit is not None:
         _validate_bucket_limit(bucket_limit)
     if email is not None:
@@ -83,12 +83,12 @@ def update(
 
 
 def set_quota(tenant: Tenant, changes: Changes, *, origin: Origin) -> Tenant:
-    """Of `allowances.QUOTA_FIELDS` those that are given. Writers hear of it within a second."""
+    """Update the tenant's quota (`allowances.QUOTA_FIELDS`). The change takes effect within a second."""
     return _allow(tenant, changes, action="tenant.set_quota", origin=origin)
 
 
 def set_rates(tenant: Tenant, changes: Changes, *, origin: Origin) -> Tenant:
-    """Likewise of `allowances.RATE_FIELDS`."""
+    """Update the tenant's rate limits (`allowances.RATE_FIELDS`). The change takes effect within a second."""
     return _allow(tenant, changes, action="tenant.set_rates", origin=origin)
 
 
@@ -108,7 +108,7 @@ def _allow(tenant: Tenant, changes: Changes, *, action: str, origin: Origin) -> 
 
 
 def delete(tenant: Tenant, *, origin: Origin) -> None:
-    """Raises `InUse` while it has apps, buckets or administrators: nothing is deleted by accident."""
+    """Delete a tenant. To prevent accidents, raise `InUse` if it still has apps, buckets or administrators."""
     with transaction.atomic():
         row = _locked(tenant)
         apps, buckets = row.apps.count(), row.buckets.count()
@@ -129,8 +129,11 @@ _LATEST = """
 
 
 def deleted_among(ids: Collection[int]) -> list[int]:
-    """Of tenants that there once were. None are named by a standby, which may not know the newest ones; nor are numbers
-    that were never given out: their tenants are missing because a backup was restored."""
+    """Return those of `ids` that belong to deleted tenants.
+
+    A standby database may lack the newest tenants, so it reports none. IDs that the sequence has not yet issued are
+    also excluded, because their tenants are missing only after a restore from backup.
+    """
     with connection.cursor() as cursor:
         cursor.execute(_LATEST, [Tenant._meta.db_table])
         [latest] = cursor.fetchone() or (None,)
@@ -140,7 +143,7 @@ def deleted_among(ids: Collection[int]) -> list[int]:
 
 @contextmanager
 def _names_are_taken(name: str, email: str) -> Iterator[None]:
-    """Says by which of its names another tenant is known already."""
+    """Translate a unique violation on a tenant's name or email address into `AlreadyExists`."""
     try:
         yield
     except IntegrityError as error:
@@ -162,7 +165,7 @@ def _checked_email(email: str) -> str:
 
 
 def _locked(tenant: Tenant) -> Tenant:
-    """Locked against new apps and buckets too: their foreign keys need the row."""
+    """Lock and return the tenant's row. This also blocks new apps and buckets, whose foreign keys refer to it."""
     row = Tenant.objects.select_for_update().filter(pk=tenant.pk).first()
     if row is None:
         raise NoSuchResource("tenant", tenant.name)

@@ -1,6 +1,6 @@
-"""Webhooks of tenants: making, changing, deleting; and what the data plane asks of them.
+"""Creates, updates and deletes tenants' webhooks, and decrypts their signing secrets.
 
-The clear secret is in the value returned here, once, and nowhere else but where messages are signed.
+A new secret is returned once in plaintext. After that it is decrypted only to sign messages.
 """
 
 from __future__ import annotations
@@ -30,14 +30,17 @@ _UNFIT = re.compile(r"[^\x21-\x7e]")
 
 @dataclass(frozen=True, slots=True)
 class IssuedWebhook:
-    """A webhook with its secret in clear, to be shown once."""
+    """A webhook with its plaintext secret, to be shown once."""
 
     webhook: Webhook
     secret: str = field(repr=False)
 
 
 def create(tenant: Tenant, name: str, url: str, *, key_ring: KeyRing, origin: Origin) -> IssuedWebhook:
-    """Raises `InvalidArgument`, `AlreadyExists`, `QuotaExceeded`, `NoSuchResource`."""
+    """Create a webhook with a new signing secret.
+
+    Raises `InvalidArgument`, `AlreadyExists`, `QuotaExceeded` or `NoSuchResource`.
+    """
     validate_name(name, argument="webhook name")
     validate_url(url)
     secret = new_secret_key()
@@ -81,7 +84,7 @@ def update(
 
 
 def reset_secret(webhook: Webhook, *, key_ring: KeyRing, origin: Origin) -> IssuedWebhook:
-    """What waits is signed with the new one."""
+    """Replace the webhook's signing secret. Queued messages will be signed with the new one."""
     secret = new_secret_key()
     with transaction.atomic():
         row = _locked(webhook)
@@ -93,7 +96,10 @@ def reset_secret(webhook: Webhook, *, key_ring: KeyRing, origin: Origin) -> Issu
 
 
 def delete(webhook: Webhook, *, origin: Origin) -> None:
-    """What waits for it is thrown away. Configurations that name it send nothing until there is another of its name."""
+    """Delete a webhook, discarding its queued messages.
+
+    Notification configurations that refer to it send nothing until a webhook with the same name is created.
+    """
     with transaction.atomic():
         row = _locked(webhook)
         _record(origin, "webhook.delete", row, before=audit.snapshot(row, *_AUDITED))
@@ -101,12 +107,12 @@ def delete(webhook: Webhook, *, origin: Origin) -> None:
 
 
 def open_secret(webhook: Webhook, *, key_ring: KeyRing) -> str:
-    """Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+    """Decrypt the webhook's signing secret. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
     return key_ring.open(webhook.key_id, bytes(webhook.sealed_secret), _context(webhook)).decode()
 
 
 def _context(webhook: Webhook) -> str:
-    """Binds a sealed secret to its row: swapped between rows, it does not open."""
+    """Return the encryption context that binds a secret to its row, so that it cannot be decrypted in another."""
     return f"webhook:{webhook.tenant_id}/{webhook.name}"
 
 

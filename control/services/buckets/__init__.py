@@ -1,1 +1,1 @@
-"""Buckets: their creation and deletion over both databases, and their configuration documents."""
+"""Services that create and delete buckets across both databases and manage their configuration documents."""

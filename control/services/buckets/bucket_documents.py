@@ -1,4 +1,4 @@
-"""Configuration documents of buckets: written whole, read whole. What they say was checked before."""
+"""Reads and writes whole bucket configuration documents. Callers validate the content."""
 
 from __future__ import annotations
 
@@ -16,18 +16,21 @@ from dataplane.contracts import DocumentKind
 from dataplane.errors import TooManyDocuments
 
 MAX_OF_A_KIND = 1000
-"""As S3 has it for inventories, metrics and the like."""
+"""The maximum number of documents of one kind per bucket, matching S3's limit for inventories and metrics."""
 
 
 def put(bucket: Bucket, kind: DocumentKind, text: str | None, *, name: str = "", origin: Origin) -> Bucket:
-    """None takes the document away. Raises `NoSuchBucket`, `TooManyDocuments`."""
+    """Store a document, or delete it if `text` is None. Raises `NoSuchBucket` or `TooManyDocuments`."""
     return change(bucket, kind, lambda _: text, name=name, origin=origin)
 
 
 def change(
     bucket: Bucket, kind: DocumentKind, new_text: Callable[[str | None], str | None], *, name: str = "", origin: Origin
 ) -> Bucket:
-    """As `put`, of what becomes of the present text. Nobody else changes it meanwhile; raises what `new_text` does."""
+    """Replace a document with the result of `new_text(current_text)` while the bucket is locked.
+
+    None stands for no document. Raises the same errors as `put`, and any from `new_text`.
+    """
     with transaction.atomic():
         row = bucket_phases.locked(bucket)
         of_kind = BucketDocument.objects.filter(bucket=row, kind=kind)
@@ -65,6 +68,6 @@ def get(bucket_id: int, kind: DocumentKind, name: str = "") -> str | None:
 
 
 def page(bucket_id: int, kind: DocumentKind, after: str, limit: int) -> list[tuple[str, str]]:
-    """(name, text) in the order of the names, those after `after`."""
+    """Return up to `limit` (name, text) pairs whose names follow `after`, sorted by name."""
     rows = BucketDocument.objects.filter(bucket_id=bucket_id, kind=kind, name__gt=after).order_by("name")
     return list(rows.values_list("name", "text")[:limit])

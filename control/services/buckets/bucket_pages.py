@@ -1,4 +1,4 @@
-"""All buckets of a region, page by page, with the names that people know them by."""
+"""Lists a region's buckets in pages, with their bucket and tenant names."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ class NamedBucket(NamedTuple):
 
 
 def page_after(bucket_id: int, *, region: str, limit: int) -> list[NamedBucket]:
-    """Those with the next greater ids, in their order; one that is only just being created is nobody's yet."""
+    """Return the buckets after `bucket_id` in ID order, excluding those still being created."""
     rows = (
         Bucket.objects.filter(pk__gt=bucket_id, region__name=region)
         .exclude(state=BucketPhase.CREATING)

@@ -1,13 +1,14 @@
-"""The steps of a bucket's birth and death across the two databases; each may be repeated after a crash.
+"""The steps that create and delete a bucket across the two databases. Each can be repeated after a crash.
 
-    birth   claim (name, phase `creating`, an outbox row) -> regional state -> publish (phase `ready`, row gone)
-    death   intent (phase `deleting`, an outbox row) -> retire in the region -> bucket and row gone, or
-            `ready` again where the region says: not empty
+Creation claims the name (phase `creating`, with an outbox entry), creates the regional state, and then publishes the
+bucket (phase `ready`, entry removed). Deletion records the intent (phase `deleting`, with an outbox entry), retires the
+bucket in its region, and then removes both rows. If the bucket is not empty, it returns to `ready`.
 
-The region alone knows whether a bucket is empty, so a bucket that is being deleted stays visible until the region
-has said so; from then on every statement of the data plane refuses it, whatever a cache says. Each deletion has an
-outbox row of its own: one that was refused must not take back another that succeeded. And only a deletion's own
-request, or the outbox after it, asks the region to retire: a refused deletion must not come true later.
+Only the region can determine whether a bucket is empty, so the bucket remains visible until it is retired. From then
+on, every data plane statement rejects it regardless of caches.
+
+Each deletion has its own outbox entry, so that a rejected deletion cannot undo a successful one. Only the deleting
+request, or the outbox on its behalf, retires the bucket, so that a rejected deletion cannot take effect later.
 """
 
 from __future__ import annotations
@@ -34,7 +35,10 @@ from dataplane.errors import (
 from dataplane.failpoints import hit
 
 OUTBOX_GRACE = timedelta(seconds=30)
-"""How long a row is left to the request that wrote it: longer than such a request may take."""
+"""The time for which an outbox entry is reserved for the request that wrote it.
+
+It exceeds the time that such a request may take.
+"""
 
 AUDITED = ("name", "public_read", "object_lock")
 
@@ -48,7 +52,10 @@ def claim(
     documents: Mapping[DocumentKind, str] = NOTHING_SAID,
     origin: Origin,
 ) -> Bucket:
-    """Takes the global name. Raises `TooManyBuckets`; IntegrityError on `bucket_name_unique` where it is taken."""
+    """Reserve a bucket name globally.
+
+    Raises `TooManyBuckets`, or IntegrityError on `bucket_name_unique` if the name is taken.
+    """
     with transaction.atomic():
         tenant = Tenant.objects.select_for_update(no_key=True).filter(pk=tenant_id).first()
         if tenant is None:
@@ -70,7 +77,7 @@ def claim(
 
 
 def make_ready(bucket: Bucket, *, regional: RegionalSide) -> Bucket:
-    """Makes the regional state, then shows the bucket. Does no harm to one that is ready already."""
+    """Create the bucket's regional state, then make the bucket visible. The call is idempotent."""
     regional.buckets.ensure(
         bucket.pk,
         versioning=Versioning.ENABLED if bucket.object_lock else Versioning.UNVERSIONED,
@@ -106,7 +113,10 @@ def begin_delete(bucket: Bucket, *, origin: Origin) -> OutboxEntry:
 
 
 def finish_delete(entry: OutboxEntry, *, regional: RegionalSide) -> bool:
-    """Whether the bucket is gone now. Where it is not empty, `entry` is withdrawn (others' stay: see above)."""
+    """Delete the bucket if it is empty, and return whether it is gone.
+
+    Otherwise remove `entry`, leaving the outbox entries of other deletions in place.
+    """
     is_empty = regional.buckets.retire(entry.bucket_id)
     hit("control.bucket_retired")
     with transaction.atomic():
@@ -127,7 +137,7 @@ def finish_delete(entry: OutboxEntry, *, regional: RegionalSide) -> bool:
 
 
 def locked(bucket: Bucket) -> Bucket:
-    """The row, locked for a change of its configuration. Raises `NoSuchBucket`."""
+    """Lock and return the bucket's row for a configuration change. Raises `NoSuchBucket`."""
     row = _locked(bucket.pk)
     if row is None or row.state == BucketPhase.CREATING:
         raise NoSuchBucket(bucket.name)

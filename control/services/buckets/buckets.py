@@ -1,4 +1,4 @@
-"""Buckets: creating and deleting over both databases, opening to the public. Idempotent after a crash."""
+"""Creates, deletes and configures buckets across both databases. Operations can be retried after a crash."""
 
 from __future__ import annotations
 
@@ -29,7 +29,10 @@ from dataplane.errors import (
 
 DEFAULT_PROFILE = Bucket.DEFAULT_PROFILE
 CLAIM_ATTEMPTS = 3
-"""A name may be freed and taken again by others between two looks; after that the caller tries again."""
+"""The maximum number of attempts to claim a name that others concurrently take and release.
+
+After that, the client must retry.
+"""
 
 
 def create(
@@ -42,11 +45,12 @@ def create(
     origin: Origin,
     regional: RegionalSide,
 ) -> Bucket:
-    """Claims the name and makes the bucket usable.
+    """Create a bucket by claiming its name and setting up its regional state.
 
-    Raises `InvalidBucketName`, `InvalidArgument` (region), `BucketAlreadyExists`, `BucketAlreadyOwnedByYou`,
-    `TooManyBuckets`, and `OperationAborted` while an earlier deletion is not decided yet. A creation that a crash cut
-    short is finished by the same request sent again, or by the outbox.
+    A creation interrupted by a crash is completed by a repeat of the request or by the outbox.
+
+    Raises `InvalidBucketName`, `InvalidArgument` (for the region), `BucketAlreadyExists`, `BucketAlreadyOwnedByYou` or
+    `TooManyBuckets`, and `OperationAborted` while a deletion or conflicting creation is pending.
     """
     validate_bucket_name(name)
     regional.require(region)
@@ -80,7 +84,7 @@ def create(
 
 
 def delete(bucket: Bucket, *, origin: Origin, regional: RegionalSide) -> None:
-    """Raises `BucketNotEmpty`, `NoSuchBucket`. Deleting what another request deletes meanwhile succeeds for both."""
+    """Delete an empty bucket. Concurrent deletions both succeed. Raises `BucketNotEmpty` or `NoSuchBucket`."""
     row = Bucket.objects.select_related("tenant", "region").filter(pk=bucket.pk).first()
     if row is None:
         raise NoSuchBucket(bucket.name)
@@ -93,23 +97,26 @@ def delete(bucket: Bucket, *, origin: Origin, regional: RegionalSide) -> None:
 
 
 def set_public_access(bucket: Bucket, *, allowed: bool, origin: Origin) -> Bucket:
-    """Whether anyone may read the bucket's objects without signing."""
+    """Allow or forbid anonymous reads of the bucket's objects."""
     return _set(bucket, {"public_read": allowed}, action="bucket.set_public_access", origin=origin)
 
 
 def enable_object_lock(bucket: Bucket, *, origin: Origin) -> Bucket:
-    """For a bucket whose region has enabled it already; nobody can switch it off again."""
+    """Record globally that Object Lock is enabled, after the region has enabled it. This cannot be undone."""
     return _set(bucket, {"object_lock": True}, action="bucket.enable_object_lock", origin=origin)
 
 
 def set_quota(bucket: Bucket, changes: Changes, *, origin: Origin) -> Bucket:
-    """Of `allowances.QUOTA_FIELDS` those that are given. Writers hear of it within a second."""
+    """Update the bucket's quota (`allowances.QUOTA_FIELDS`). The change takes effect within a second."""
     allowances.check(changes)
     return _set(bucket, changes, action="bucket.set_quota", origin=origin)
 
 
 def set_profile(bucket: Bucket, text: str, *, origin: Origin) -> Bucket:
-    """`text` as `4+2`, or "default". New objects have it within a second, others when they are coded anew."""
+    """Set the bucket's erasure coding profile, such as `4+2` or `default`.
+
+    It applies to new objects within a second, and to existing objects when they are re-encoded.
+    """
     if text == (bucket.profile or DEFAULT_PROFILE):
         return bucket
     profile = "" if text == DEFAULT_PROFILE else str(erasure_profiles.fitting(text, region=bucket.region.name))

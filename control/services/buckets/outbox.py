@@ -1,4 +1,4 @@
-"""Works off what crashed requests left in the outbox. A reconciler: idempotent, wakes by period, bounded a round."""
+"""Completes the outbox entries left by crashed requests. It runs periodically in bounded, idempotent batches."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ logger = logging.getLogger(__name__)
 BATCH_LIMIT = 100
 LONGEST_DELAY_SECONDS = 300
 CLAIM = timedelta(seconds=60)
-"""Another steward leaves a row alone for this long after one has taken it."""
+"""The time for which other background processes skip a claimed entry."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,8 +29,11 @@ class Drained:
 
 
 def drain(*, regional: RegionalSide, limit: int = BATCH_LIMIT) -> Drained:
-    """Finishes up to `limit` due entries of this region. One that fails waits, longer each time, and never gives up:
-    the bucket it belongs to would stay half made."""
+    """Process up to `limit` due entries for this region.
+
+    Failed entries are retried indefinitely with exponential backoff, because giving up would leave a bucket half
+    created or half deleted.
+    """
     done = failed = 0
     for entry in _claimed(regional.region, limit):
         try:

@@ -1,4 +1,4 @@
-"""Starts the scan that replicates what a bucket already has, and reports the status of a bucket's replication."""
+"""Starts the replication of a bucket's existing objects and reports its replication status."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ _NOT_APPLIED: Final = "its replication rules were stored by version 0.1.0 and ar
 
 
 def start(bucket: Bucket, *, again: bool, origin: Origin) -> None:
-    """Scan from the first key, even if a scan is under way. Raises `InvalidArgument`."""
+    """Start a replication scan from the first key, even if one is in progress.
+
+    Raises `InvalidArgument` if the bucket has no applicable rules.
+    """
     _require_here(bucket)
     text = _document(bucket)
     if text is None:
@@ -61,7 +64,10 @@ def progress(bucket: Bucket) -> dict[str, Any]:
 
 
 def status(bucket: Bucket) -> dict[str, Any]:
-    """Return `progress`, and how many versions have failed or lack something. This reads all rows of the bucket."""
+    """Return `progress` plus the counts of failed and incompletely replicated versions.
+
+    This reads all of the bucket's rows.
+    """
     found = progress(bucket)
     counts = problems(bucket).aggregate(
         failed=Count("id", filter=Q(replication=ReplicationStatus.FAILED)),

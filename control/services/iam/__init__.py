@@ -1,1 +1,1 @@
-"""Every write of what AWS calls identity: users' paths and policies, groups, roles, managed policies, providers."""
+"""Services that modify IAM users, groups, roles, policies and identity providers."""

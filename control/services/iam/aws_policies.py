@@ -1,4 +1,4 @@
-"""Managed policies that AWS has in every account and tools attach by name. Pure values; others of its are not known."""
+"""The supported subset of the AWS managed policies, which tools attach by name."""
 
 from __future__ import annotations
 

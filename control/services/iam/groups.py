@@ -1,4 +1,4 @@
-"""Groups of IAM: making, renaming, deleting, who is in one."""
+"""Creates, renames and deletes IAM groups, and manages their members."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def update(group: IamGroup, *, name: str | None, path: str | None, origin: Origi
 
 
 def delete(group: IamGroup, *, origin: Origin) -> None:
-    """Raises `InUse` while it has members or policies."""
+    """Delete a group. Raises `InUse` if it has members or policies."""
     with transaction.atomic():
         scope.locked_tenant(group.tenant_id)
         scope.check_bare(group, users=group.apps)

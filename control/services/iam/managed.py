@@ -1,4 +1,4 @@
-"""Managed policies: documents with up to five versions, one of which counts."""
+"""Manages IAM managed policies. Each has up to five versions, of which only the default is in force."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from dataplane.access.policy.identity import parse_identity_policy
 from dataplane.errors import InUse, NoSuchResource, QuotaExceeded
 
 AWS = "aws"
-"""Stands in the place of a tenant's name for AWS's own policies."""
+"""The name used in place of a tenant name for AWS managed policies."""
 MAX_POLICIES = 1_500
 MAX_VERSIONS = 5
 MAX_CHARACTERS = 6_144
@@ -25,14 +25,14 @@ MAX_NAME = 128
 
 
 def of_aws(name: str) -> IamPolicy:
-    """Its row, made when it is first asked for. Raises `NoSuchResource`."""
+    """Return the row for an AWS managed policy, creating it on first use. Raises `NoSuchResource`."""
     if name not in AWS_POLICIES:
         raise NoSuchResource("policy", f"arn:aws:iam::aws:policy/{name}")
     return IamPolicy.objects.get_or_create(tenant=None, name=name)[0]
 
 
 def called(tenant: Tenant, label: str) -> IamPolicy:
-    """The tenant's policy `TENANT/NAME`, or one of AWS's: `aws/NAME`. Raises `NoSuchResource`."""
+    """Return the policy labelled `TENANT/NAME` or `aws/NAME`. Raises `NoSuchResource`."""
     owner, _, name = label.rpartition("/")
     if owner == AWS and name in AWS_POLICIES:
         return of_aws(name)
@@ -43,7 +43,7 @@ def called(tenant: Tenant, label: str) -> IamPolicy:
 
 
 def text_of(policy: IamPolicy, number: int | None = None) -> str:
-    """Of a version, or of the one that counts. Raises `NoSuchResource`."""
+    """Return the text of the given policy version, or of the default version. Raises `NoSuchResource`."""
     if policy.tenant_id is None:
         return AWS_POLICIES[policy.name]
     return version(policy, policy.default_version if number is None else number).text
@@ -103,7 +103,7 @@ def set_default(policy: IamPolicy, number: int, *, origin: Origin) -> None:
 
 
 def delete_version(policy: IamPolicy, number: int, *, origin: Origin) -> None:
-    """Raises `InUse` for the one that counts."""
+    """Delete a policy version. Raises `InUse` for the default version."""
     with transaction.atomic():
         row = _locked(policy)
         found = version(row, number)
@@ -122,7 +122,7 @@ def set_tags(policy: IamPolicy, tags: Mapping[str, str], *, origin: Origin) -> N
 
 
 def delete(policy: IamPolicy, *, origin: Origin) -> None:
-    """Raises `InUse` while it is attached, bounds somebody, or has other versions than the one that counts."""
+    """Delete a policy. Raises `InUse` if it is attached, is a permissions boundary, or has non-default versions."""
     with transaction.atomic():
         row = _locked(policy)
         users = attachments(row) + boundaries(row)
@@ -147,7 +147,10 @@ def _check(text: str) -> None:
 
 
 def _locked(policy: IamPolicy) -> IamPolicy:
-    """Raises `NoSuchResource` also for AWS's own: nobody changes them."""
+    """Lock the policy's tenant and reload the policy.
+
+    Raises `NoSuchResource` if it is missing or is an AWS managed policy, which cannot be modified.
+    """
     if policy.tenant_id is not None:
         scope.locked_tenant(policy.tenant_id)
         row = IamPolicy.objects.select_related("tenant").filter(pk=policy.pk).first()

@@ -1,4 +1,4 @@
-"""The policies of users, groups and roles: inline ones, attached ones, the permissions boundary."""
+"""Manages the inline policies, attached policies and permissions boundaries of users, groups and roles."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from dataplane.errors import NoSuchResource, QuotaExceeded
 MAX_ATTACHED = 10
 MAX_NAME = 128
 _INLINE_CHARACTERS = {App: 2_048, IamGroup: 5_120, IamRole: 10_240}
-"""Of all inline policies of one owner together, without white space."""
+"""The maximum combined length of an owner's inline policies, excluding whitespace."""
 
 
 def check_length(text: str, what: str, limit: int, *, others: int = 0) -> None:
@@ -62,7 +62,7 @@ def delete_inline(owner: Owner, name: str, *, origin: Origin) -> None:
 
 
 def attach(owner: Owner, policy: IamPolicy, *, origin: Origin) -> None:
-    """Once more is no error."""
+    """Attach a managed policy to a user, group or role. The call is idempotent."""
     with transaction.atomic():
         scope.locked_tenant(owner.tenant_id)
         if owner.policies.filter(pk=policy.pk).exists():
@@ -75,7 +75,7 @@ def attach(owner: Owner, policy: IamPolicy, *, origin: Origin) -> None:
 
 
 def detach(owner: Owner, policy: IamPolicy, *, origin: Origin) -> None:
-    """Raises `NoSuchResource` where it is not attached."""
+    """Detach a managed policy. Raises `NoSuchResource` if it is not attached."""
     with transaction.atomic():
         if not owner.policies.filter(pk=policy.pk).exists():
             raise NoSuchResource(f"policy attached to {owner.name}", policy.name)

@@ -29,14 +29,14 @@ _parse_identity = partial(parse_identity_policy, stored=True)
 class PolicyProblem(NamedTuple):
     tenant: str
     policy: str
-    """Names the policy within its tenant, for example `trust policy of the role reader`."""
+    """A label that identifies the policy within its tenant, such as `trust policy of the role reader`."""
     key: str
     """The condition key, or "" if the whole policy cannot be read."""
     problem: str
 
 
 def all_problems() -> Iterator[PolicyProblem]:
-    """Yield the problems of every policy that is in force. Vector buckets are those of this region."""
+    """Yield the problems of every policy in force. Vector buckets are checked only in this region."""
     yield from of_managed_policies(IamPolicy.objects.all())
     yield from of_inline_policies(IamInlinePolicy.objects.all())
     yield from of_trust_policies(IamRole.objects.all())
@@ -45,7 +45,7 @@ def all_problems() -> Iterator[PolicyProblem]:
 
 
 def of_managed_policies(policies: QuerySet[IamPolicy]) -> Iterator[PolicyProblem]:
-    """Only the default version counts, whether it is attached or used as a permissions boundary."""
+    """Yield the problems of each policy's default version, which applies to both attachments and boundaries."""
     versions = IamPolicyVersion.objects.filter(policy__in=policies, number=F("policy__default_version"))
     for tenant, name, text in versions.values_list("policy__tenant__name", "policy__name", "text").iterator(
         _ROWS_AT_ONCE

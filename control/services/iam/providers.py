@@ -1,4 +1,4 @@
-"""OpenID Connect providers: who vouches for people that may assume roles of a tenant."""
+"""Manages the OpenID Connect providers whose users may assume a tenant's roles."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def update(
     thumbprints: Sequence[str] | None = None,
     tags: Mapping[str, str] | None = None,
 ) -> None:
-    """Sets what is given."""
+    """Update the given fields of a provider."""
     with transaction.atomic():
         before = audit.snapshot(provider, *_AUDITED)
         if client_ids is not None:

@@ -1,4 +1,4 @@
-"""Roles of IAM: making, changing, deleting, who may assume one."""
+"""Creates, updates and deletes IAM roles and their trust policies."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def create(
     accountless: bool,
     origin: Origin,
 ) -> IamRole:
-    """`accountless`: the trust policy may name principals without their account."""
+    """Create a role. With `accountless`, the trust policy may name principals without an account."""
     scope.check_name(name, "roleName", MAX_NAME)
     _check_trust(trust_policy, accountless=accountless)
     with transaction.atomic():
@@ -66,7 +66,7 @@ def update(
     trust_policy: str | None = None,
     accountless: bool = False,
 ) -> IamRole:
-    """Sets what is given."""
+    """Update the given fields of a role."""
     with transaction.atomic():
         before = audit.snapshot(role, *_AUDITED)
         if description is not None:
@@ -85,7 +85,7 @@ def update(
 
 
 def delete(role: IamRole, *, origin: Origin) -> None:
-    """Raises `InUse` while it has policies. Its sessions end within a second."""
+    """Delete a role, ending its sessions within a second. Raises `InUse` if it has policies."""
     with transaction.atomic():
         scope.locked_tenant(role.tenant_id)
         scope.check_bare(role)

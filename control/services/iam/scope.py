@@ -1,6 +1,6 @@
-"""What every change of IAM begins and ends with: names within a locked tenant, the audit row, the notice to workers.
+"""Shared steps of IAM changes: tenant locking, name validation, auditing and cache invalidation.
 
-IAM's names keep their case and are the same in any. Quotas: AWS's defaults,
+IAM names preserve case but are compared case-insensitively. The quotas are the AWS defaults:
 https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_iam-quotas.html.
 """
 
@@ -21,7 +21,7 @@ from dataplane.errors import AlreadyExists, InUse, InvalidArgument, NoSuchResour
 
 Row = TypeVar("Row", bound=models.Model)
 Owner = App | IamGroup | IamRole
-"""What policies belong to and are attached to."""
+"""An entity that can have inline and attached policies."""
 
 _NAME = re.compile(r"[\w+=,.@-]+", re.ASCII)
 _PATH = re.compile(r"/(?:[\x21-\x2e\x30-\x7e]+/)*")
@@ -30,7 +30,7 @@ MAX_TAGS = 50
 
 
 def locked_tenant(tenant_id: int) -> Tenant:
-    """Until the transaction ends nothing of its IAM is made or renamed by others."""
+    """Lock and return the tenant, so that others cannot create or rename its IAM entities during the transaction."""
     tenant = Tenant.objects.select_for_update(no_key=True).filter(pk=tenant_id).first()
     if tenant is None:
         raise NoSuchResource("tenant", str(tenant_id))
@@ -38,7 +38,7 @@ def locked_tenant(tenant_id: int) -> Tenant:
 
 
 def named(rows: QuerySet[Row], kind: str, name: str) -> Row:
-    """Raises `NoSuchResource`."""
+    """Return the row with the given name, falling back to a case-insensitive match. Raises `NoSuchResource`."""
     found = rows.filter(name=name).first() or rows.filter(name__iexact=name).first()
     if found is None:
         raise NoSuchResource(kind, name)
@@ -87,7 +87,10 @@ def record(origin: Origin, action: str, row: Any, **states: Mapping[str, object]
 
 
 def tell(owner: Owner) -> None:
-    """Workers forget whom it concerns: members of a group and who assumed a role are found by their tenant."""
+    """Invalidate the cached principals affected by a change to `owner`.
+
+    For a group or role, this invalidates the whole tenant.
+    """
     if isinstance(owner, App):
         announce(Changed.APP, owner.pk)
     else:
@@ -105,7 +108,7 @@ def move(
     action: str,
     origin: Origin,
 ) -> None:
-    """Gives it the name and the path that are given. Its id stays."""
+    """Change the name or path of a user or group, preserving its ID."""
     with transaction.atomic():
         locked_tenant(row.tenant_id)
         before = {"name": row.name, "path": row.path}
@@ -121,7 +124,7 @@ def move(
 
 
 def check_bare(owner: Owner, **others: Any) -> None:
-    """Raises `InUse` while it has policies, or anything of what `others` manage."""
+    """Raise `InUse` if the owner has policies, or if any related manager in `others` has rows."""
     dependents = {"inline policies": owner.inline_policies, "attached policies": owner.policies, **others}
     counts = [f"{manager.count()} {what}" for what, manager in dependents.items() if manager.exists()]
     if counts:

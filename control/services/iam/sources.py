@@ -1,4 +1,4 @@
-"""Where the policies of an app or a role come from, by names that a person can look up."""
+"""Lists the policies that apply to an app or role, with readable labels for their sources."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class Source(NamedTuple):
 
 
 def policies_of(owner: App | IamRole) -> list[Source]:
-    """All that speak for it, also those of its groups. Three queries."""
+    """Return all policies that apply to the owner, including those of its groups, using three queries."""
     if isinstance(owner, App):
         inline = IamInlinePolicy.objects.filter(Q(app=owner) | Q(group__apps=owner))
         attached = IamPolicy.objects.filter(Q(apps=owner) | Q(groups__apps=owner)).distinct()
@@ -30,7 +30,7 @@ def policies_of(owner: App | IamRole) -> list[Source]:
 
 
 def _managed(attached: QuerySet[IamPolicy]) -> list[Source]:
-    """Of AWS's own policies the text that is known here, of others the version that counts."""
+    """Return the default version of each managed policy, or the built-in text for an AWS managed policy."""
     rows = IamPolicyVersion.objects.filter(number=F("policy__default_version"), policy__in=attached)
     own = [Source(f"policy {name}", text) for name, text in rows.values_list("policy__name", "text")]
     names = attached.filter(tenant=None).values_list("name", flat=True)

@@ -1,4 +1,4 @@
-"""Users of IAM, which are apps: making one without a credential, renaming, deleting once nothing hangs on it."""
+"""Creates, updates and deletes IAM users. An IAM user is an app, created without a credential."""
 
 from __future__ import annotations
 
@@ -47,7 +47,10 @@ def set_tags(app: App, tags: Mapping[str, str], *, origin: Origin) -> None:
 
 
 def delete(app: App, *, origin: Origin) -> None:
-    """Raises `InUse` while it has keys, groups or policies, as AWS does; the service of apps deletes it with them."""
+    """Delete an IAM user.
+
+    As in AWS, this raises `InUse` if the user has keys, groups or policies, whereas `apps.delete` cascades.
+    """
     with transaction.atomic():
         scope.locked_tenant(app.tenant_id)
         scope.check_bare(app, credentials=app.credentials, groups=app.iam_groups)

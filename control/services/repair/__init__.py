@@ -1,1 +1,1 @@
-"""Repairs, scans and other background tasks of a region: started, paused, followed and counted."""
+"""Services that start, pause and monitor a region's repairs, scans and other background tasks."""

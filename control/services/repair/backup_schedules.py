@@ -1,7 +1,4 @@
-"""Schedules of backups: making, removing, and who is to make the next one.
-
-Must not know: how a backup is made.
-"""
+"""Manages backup schedules and assigns due backups to nodes."""
 
 from __future__ import annotations
 
@@ -22,25 +19,25 @@ from dataplane.errors import InvalidArgument, NoSuchResource
 
 SHORTEST_SECONDS = 300
 AGAIN_SECONDS = 3600
-"""After a failure, or sooner if the next one is due."""
+"""The delay before retrying a failed backup, unless the schedule's interval is shorter."""
 
 LATE_SECONDS = 3600
-"""Nodes look several times a minute what is due."""
+"""The time after which an overdue backup counts as late. Nodes check for due backups several times a minute."""
 
 
 class Standing(NamedTuple):
-    """How many schedules there are, and of how many the last attempt failed or nobody makes the backup."""
+    """A summary of backup schedules: the total, those whose last attempt failed, and those overdue or paused."""
 
     schedules: int
     failed: int
     late: int
     oldest: str | None
-    """Of the newest backups of each schedule."""
+    """The ID of the oldest among the latest backups of all schedules."""
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """None keeps the value of an existing schedule, and is the default for a new one."""
+    """The settings of a backup schedule. None keeps the existing value, or selects the default for a new schedule."""
 
     every_seconds: int | None = None
     keep: int | None = None
@@ -66,10 +63,10 @@ def put(
     key_ring: KeyRing,
     origin: Origin,
 ) -> BackupSchedule:
-    """Create or change the schedule of the place. `node_id` is the node that has the folder, or empty for a bucket.
+    """Create or update the schedule for a destination. `node_id` is the node with the folder, or empty for a bucket.
 
-    A backup is due at once if the schedule is new, is resumed or has failed. Otherwise an extra backup would push an
-    old one out.
+    A backup is due immediately only if the schedule is new, resumed or failing, because an extra backup would displace
+    an older one.
     """
     validate_period(settings.every_seconds)
     key_id, sealed = key_ring.seal(place.secret_key.encode(), _context(place.text))
@@ -99,7 +96,7 @@ def put(
 
 
 def scheduled(region: Region, place: str) -> BackupSchedule:
-    """Return the schedule of the place. Raise `NoSuchResource`."""
+    """Return the schedule for a destination. Raises `NoSuchResource`."""
     schedule = BackupSchedule.objects.filter(region=region, place=place).first()
     if schedule is None:
         raise NoSuchResource("scheduled backup", place)
@@ -107,7 +104,7 @@ def scheduled(region: Region, place: str) -> BackupSchedule:
 
 
 def remove(region: Region, place: str, *, origin: Origin) -> None:
-    """Its backups stay."""
+    """Delete the schedule for a destination, leaving its backups in place."""
     with transaction.atomic():
         schedule = BackupSchedule.objects.select_for_update().filter(region=region, place=place).first()
         if schedule is None:
@@ -118,7 +115,7 @@ def remove(region: Region, place: str, *, origin: Origin) -> None:
 
 
 def take_due(region: str, node_id: str) -> BackupSchedule | None:
-    """One that this node is to make now; no other node gets it before it is due again."""
+    """Claim a due schedule for this node, or return None. No other node can claim it until it is due again."""
     with transaction.atomic():
         due = BackupSchedule.objects.select_for_update(skip_locked=True, of=("self",)).filter(
             region__name=region, paused=False, due_at__lte=Now(), node_id__in=("", node_id)
@@ -158,7 +155,7 @@ def failed(schedule: BackupSchedule, reason: str) -> None:
 
 
 def standing(region: str) -> Standing:
-    """Of all schedules of the region, whichever nodes make the backups."""
+    """Summarize all backup schedules in the region, regardless of which node runs them."""
     late = Now() - timedelta(seconds=LATE_SECONDS)
     found = BackupSchedule.objects.filter(region__name=region).aggregate(
         schedules=Count("pk"),
@@ -170,7 +167,7 @@ def standing(region: str) -> Standing:
 
 
 def place_of(schedule: BackupSchedule, key_ring: KeyRing) -> BackupPlace:
-    """Raises `EncryptionKeyMissing`, `BrokenSeal`."""
+    """Return the schedule's destination with its decrypted secret. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
     secret = key_ring.open(schedule.key_id, bytes(schedule.sealed_secret or b""), _context(schedule.place))
     return BackupPlace(
         schedule.place,

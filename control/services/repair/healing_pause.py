@@ -1,6 +1,6 @@
-"""Stops all repairs and moves of shards in a region, and lets them go on. Every node obeys within seconds.
+"""Pauses and resumes all shard repairs and moves in a region. Every node applies the change within seconds.
 
-What is under way is finished. Scrubs and sweeps go on: they only look. Must not know: how shards are moved.
+Work in progress is completed. Scrubs and sweeps continue during a pause.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class Pause:
     reason: str
 
     def __str__(self) -> str:
-        """A sentence without its stop."""
+        """Describe the pause in a sentence without a final period."""
         why = f" ({self.reason})" if self.reason else ""
         since = self.since.astimezone(UTC).strftime("%Y-%m-%d %H:%M UTC")
         return f"Repairs are paused since {since} by {self.by}{why}: no shards are rebuilt or moved"
@@ -40,7 +40,7 @@ def current(region: str) -> Pause | None:
 
 
 def pause(region: str, *, origin: Origin) -> Pause:
-    """Where it is paused already, that pause stays as it was."""
+    """Pause healing in the region and return the pause. An existing pause is left unchanged."""
     with transaction.atomic():
         row = _locked(region)
         if row.healing_paused_at is None:
@@ -52,7 +52,7 @@ def pause(region: str, *, origin: Origin) -> Pause:
 
 
 def resume(region: str, *, origin: Origin) -> bool:
-    """False where it was not paused."""
+    """Resume healing in the region. Return False if it was not paused."""
     with transaction.atomic():
         row = _locked(region)
         if row.healing_paused_at is None:

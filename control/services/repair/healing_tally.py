@@ -1,7 +1,7 @@
-"""What was repaired and moved of late, by all nodes of this region together.
+"""Counts the shards recently repaired and moved by all nodes in this region.
 
-Each node adds what it did every few seconds. A spell of healing ends when nothing is done for a while; the next one
-counts from 0. Kept in the row of a lease that nobody takes. Must not know: shards.
+Each node adds its work every few seconds. After an idle interval, a new healing period starts counting from zero. The
+totals are stored in a lease row that is never acquired.
 """
 
 from __future__ import annotations
@@ -15,20 +15,20 @@ from dataplane.metadata.models import LeaseRow
 
 NAME = "healing-tally"
 SPELL_SECONDS = 1800.0
-"""Without any work for so long, the next one begins a new spell."""
+"""The idle time after which further work starts a new healing period."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tally:
     repaired: int = 0
-    """Shards rebuilt where they were."""
+    """The number of shards rebuilt in place."""
     moved: int = 0
-    """Shards that have another store now: copied or rebuilt."""
+    """The number of shards copied to, or rebuilt on, another store."""
     written_bytes: int = 0
     began: float = 0.0
-    """Of the spell, in Unix seconds; 0 where there never was one."""
+    """The start of the healing period in Unix seconds, or 0 if there has been none."""
     ended: float = 0.0
-    """When something was done last."""
+    """The time of the most recent work, in Unix seconds."""
 
     @property
     def since(self) -> datetime | None:
@@ -36,7 +36,7 @@ class Tally:
 
 
 def add(done: Tally) -> None:
-    """`done` since the last call of this process; its times are not looked at."""
+    """Add the work that this process has done since its last call. The timestamps in `done` are ignored."""
     if not (done.repaired or done.moved or done.written_bytes):
         return
     now = datetime.now(UTC)

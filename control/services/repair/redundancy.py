@@ -1,8 +1,8 @@
-"""How many objects lack shards now, and how many of them can lose no further one.
+"""Counts the objects that are missing shards, and those that have no redundancy left.
 
-Known at once when a store is lost: from the shards that each store holds, by how many its objects can lose. Where
-several stores are lost these sums are an upper bound, until the next count (`held_shards`) has looked at each object.
-Repairs that wait for other reasons are added. Must not know: files.
+When a store is lost, the figures are available immediately from each store's shard counts by parity. With several lost
+stores they are an upper bound until `held_shards` has examined each object again. Objects awaiting repair for other
+reasons are added.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ from dataplane.metadata.redundancy.held_shards import NOTHING_SHORT, Shortage
 class Redundancy:
     short: Shortage = NOTHING_SHORT
     is_exact: bool = True
-    """Else no more than so many."""
+    """Whether the counts are exact rather than upper bounds."""
 
     def __str__(self) -> str:
-        """ "" where nothing is degraded."""
+        """Describe the degraded objects, or return "" if there are none."""
         if not self.short.degraded:
             return ""
         most = "" if self.is_exact else "up to "
@@ -39,7 +39,7 @@ class Redundancy:
 
 
 def redundancy(lost: Collection[int], count: Count | None) -> Redundancy:
-    """`lost`: numbers of the stores that cannot be reached. Raises django.db.Error."""
+    """Return the current redundancy, given the numbers of the unreachable stores. Raises django.db.Error."""
     waiting = counting.short_by_repairs(lost)
     if not lost or count is None:
         return Redundancy(waiting, is_exact=not lost)
@@ -53,7 +53,10 @@ def redundancy(lost: Collection[int], count: Count | None) -> Redundancy:
 
 
 def watch(region: str) -> None:
-    """Keeps the count and the metrics up. Called by the background process of each node, as `held_shards.look` says."""
+    """Refresh the shard count and redundancy metrics.
+
+    Each node's background process calls this every `held_shards.EVERY_SECONDS`.
+    """
     lost = lost_stores(region)
     short = redundancy(lost, held_shards.look(lost)).short
     metrics.DEGRADED_OBJECTS.labels("some").set(short.degraded - short.no_redundancy)
@@ -62,7 +65,10 @@ def watch(region: str) -> None:
 
 
 def _at_most(lost: Collection[int], count: Count) -> Shortage:
-    """An object has one shard on each of its stores: with one store lost this is exact."""
+    """Return an upper bound on the objects affected by the lost stores.
+
+    It is exact for one lost store, because an object has one shard on each of its stores.
+    """
     held = [(parity, shards) for number in lost for parity, shards in count.parity.get(number, {}).items()]
     return Shortage(
         degraded=sum(shards for _, shards in held),

@@ -1,7 +1,6 @@
-"""Asking for a look at everything in this region, and for another try of what failed.
+"""Requests scans of the region's stores and retries failed repairs.
 
-The looks themselves are the passes over the stores: a node's background process begins what is asked for here.
-Must not know: files.
+The nodes' background processes run the requested scan passes.
 """
 
 from __future__ import annotations
@@ -27,9 +26,9 @@ from dataplane.metadata.tasks.lease_rows import LeaseLockMode, LeaseRows
 
 
 def pass_names(region: str, numbers: Sequence[int] = ()) -> list[str]:
-    """Every pass over the stores of a region, or over those numbered; the one for losses is always among them.
+    """Return the names of the scan passes for the given stores, or for all stores in the region.
 
-    Raises `NoSuchResource`.
+    The pass that finds lost shards is always included. Raises `NoSuchResource` for an unknown store.
     """
     there = set(
         Store.objects.filter(region__name=region).exclude(state=StoreState.REMOVED).values_list("number", flat=True)
@@ -42,7 +41,7 @@ def pass_names(region: str, numbers: Sequence[int] = ()) -> list[str]:
 
 
 def request(names: Sequence[str], *, holder: str, remove_orphans: bool = False) -> list[str]:
-    """Asks for these passes at once; the names of those that could not be asked for, as one is under way."""
+    """Request the named passes immediately, and return those that could not be requested because they are running."""
 
     async def ask() -> list[str]:
         rows = LeaseRows(lock_mode=LeaseLockMode.XACT)
@@ -59,9 +58,9 @@ def request(names: Sequence[str], *, holder: str, remove_orphans: bool = False) 
 
 
 def run(region: str, *, origin: Origin, numbers: Sequence[int] = (), remove_orphans: bool = False) -> list[str]:
-    """Asks for all passes and for another try of what failed; the names of those that are under way anyhow.
+    """Request all scan passes and retry failed repairs. Return the names of the passes that are already running.
 
-    Raises `NoSuchResource`.
+    Raises `NoSuchResource` for an unknown store.
     """
     names = pass_names(region, numbers)
     record_run(region, origin=origin, numbers=numbers, remove_orphans=remove_orphans)
@@ -76,13 +75,13 @@ def record_run(region: str, *, origin: Origin, numbers: Sequence[int], remove_or
 
 
 def requeue(*, origin: Origin) -> int:
-    """What was given up in this region, of all kinds, is tried again, as if it were new; how many tasks."""
+    """Requeue the region's dead tasks of all kinds with their attempts reset, and return their number."""
     kinds = TaskRow.objects.filter(dead=True).order_by("kind").values_list("kind", flat=True).distinct()
     return sum(tasks.requeue_dead(kind, origin=origin) for kind in list(kinds))
 
 
 def passes(names: Sequence[str]) -> dict[str, tuple[PassState, bool]]:
-    """The state of each pass, and whether somebody works on it now."""
+    """Return the state of each pass and whether a process currently holds its lease."""
     now = datetime.now(UTC)
     rows = LeaseRow.objects.in_bulk(list(names))
     return {
@@ -92,14 +91,14 @@ def passes(names: Sequence[str]) -> dict[str, tuple[PassState, bool]]:
 
 
 def waiting() -> tuple[int, int]:
-    """Repairs that were not tried yet, and those that failed at least once."""
+    """Return the number of repairs that have not failed yet and the number that have failed at least once."""
     living = TaskRow.objects.filter(kind=TaskKind.REPAIR_BLOB, dead=False)
     failed = living.filter(last_error__isnull=False).count()
     return living.count() - failed, failed
 
 
 def hasten() -> int:
-    """Repairs that failed and wait are due now; how many."""
+    """Make all repairs that are waiting for a retry due now, and return their number."""
     return TaskRow.objects.filter(
         kind=TaskKind.REPAIR_BLOB, dead=False, holder__isnull=True, last_error__isnull=False, due__gt=ClockTimestamp()
     ).update(due=ClockTimestamp())

@@ -1,7 +1,7 @@
-"""How fast repairs are done, from looks at the queue a while apart: what an estimate of their end rests on.
+"""Measures the repair rate by sampling the task queue, in order to estimate the time remaining.
 
-A finished task leaves no row. So each look counts what is left of the tasks that the look before it counted; those that
-came in between do not blur that. The last look is kept in the row of a lease that nobody takes. Must not know: tasks.
+A finished task leaves no row, so each sample counts how many of the previous sample's tasks remain. Tasks added in
+between do not affect the result. The last sample is stored in a lease row that is never acquired.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from dataplane.metadata.tasks.kinds import TaskKind
 NAME = "repair-rate"
 EVERY_SECONDS = 15.0
 STALE_SECONDS = 120.0
-"""An older rate says nothing: whoever takes looks does so no more."""
+"""The age at which a sample is ignored, because sampling has evidently stopped."""
 NEWEST_SHARE = 0.5
-"""How much the last look counts against those before."""
+"""The weight of the newest sample in the moving average."""
 LOWEST = 1e-6
-"""Repairs a second that count as none."""
+"""The rate, in repairs per second, below which the rate is treated as zero."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,12 +29,15 @@ class _Look:
     at: float
     last_id: int
     waiting: int
-    """Tasks up to `last_id`."""
+    """The number of live repair tasks with IDs up to `last_id`."""
     per_second: float
 
 
 def look(now: datetime | None = None) -> None:
-    """Called every `EVERY_SECONDS` by the background process of a node; several nodes share the looks."""
+    """Sample the repair queue and update the rate.
+
+    Each node's background process calls this every `EVERY_SECONDS`, and the nodes share the samples.
+    """
     at = (now or datetime.now(UTC)).timestamp()
     before = _kept()
     if before is not None and 0 <= at - before.at < EVERY_SECONDS / 2:
@@ -56,7 +59,7 @@ def look(now: datetime | None = None) -> None:
 
 
 def per_second(now: datetime | None = None) -> float | None:
-    """Repairs done a second of late; None where nobody has looked for a while, or none was done."""
+    """Return the recent number of repairs per second, or None if the sample is stale or the rate is zero."""
     kept = _kept()
     at = (now or datetime.now(UTC)).timestamp()
     if kept is None or at - kept.at > STALE_SECONDS or kept.per_second < LOWEST:

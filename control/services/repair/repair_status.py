@@ -1,7 +1,7 @@
-"""How redundancy stands in this region, as far as it is known.
+"""Reports the last known state of redundancy and repair in this region.
 
-What is known comes from the passes over the stores (their lease rows), from the task queue and from the rows of the
-stores. Proof is another matter: that is `anvil verify`, which looks at the shard files. Must not know: files.
+The data comes from the lease rows of the scan passes, the task queue and the store rows. Unlike `anvil verify`, this
+module does not inspect shard files.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from dataplane.metadata.models.fields import ClockTimestamp
 from dataplane.metadata.tasks.kinds import TaskKind
 
 _UNREADABLE = Q(kind=TaskKind.REPAIR_BLOB, last_error__contains=Unmet.TOO_FEW_GOOD.value)
-"""A repair that finds too few good shards says so for each shard that it could not rebuild."""
+"""A filter for repairs that found too few good shards. Their error gives that reason for each shard not rebuilt."""
 
 FAILING_SHOWN = 20
 GLANCE_LIMIT = 1_000
@@ -34,21 +34,21 @@ GLANCE_LIMIT = 1_000
 
 @dataclass(frozen=True, slots=True)
 class Pass:
-    """One of the passes over the stores."""
+    """The status of a background scan over the stores."""
 
     name: str
     state: str
-    """`never`, `running`, `waiting` (begun, and nobody goes on with it now: its store is away, or its node), `done`."""
+    """The state: `never`, `running`, `waiting` (started, but its store or node is unavailable) or `done`."""
     requested: bool = False
     began: datetime | None = None
-    """Of the one under way."""
+    """The start time of the current run."""
     ended: datetime | None = None
-    """Of the last whole one."""
+    """The end time of the last complete run."""
     share: float | None = None
-    """Of the one under way, by what the last one met."""
+    """The completed fraction of the current run, estimated from the totals of the previous one."""
     left_seconds: float | None = None
     counts: Mapping[str, int] = field(default_factory=dict)
-    """Of the one under way, else of the last one."""
+    """The counters of the current run, or of the last run if none is in progress."""
 
     def count(self, *names: str) -> int:
         return sum(self.counts.get(name, 0) for name in names)
@@ -59,13 +59,16 @@ class StoreStatus:
     number: int
     node: str
     state: str
-    """`active`, `leaving`, `removed`; `away` if it is lost and its shards cannot be read."""
+    """The state: `active`, `leaving`, `removed`, or `away` if the store is lost and its shards cannot be read."""
     read_only: bool
     last_seen: datetime | None
     capacity_bytes: int
     free_bytes: int | None
     found_missing: int
-    """Shards that the last looks at this store did not find, or found wrong; repaired since, unless repairs wait."""
+    """The number of shards that the latest scans found missing.
+
+    These and the corrupt ones have since been repaired unless repairs are queued.
+    """
     found_corrupt: int
     scrub: Pass
     orphans: Pass
@@ -74,32 +77,32 @@ class StoreStatus:
 
     @property
     def is_full(self) -> bool:
-        """It should take new shards, and has no space for them."""
+        """Whether the store should accept new shards but has no space for them."""
         takes = self.state == StoreState.ACTIVE and not self.read_only and self.lost is None
         return takes and self.free_bytes is not None and self.free_bytes < FULL_BYTES
 
     @property
     def orphans_held(self) -> int:
-        """Files without an object that are not removed before an operator says so."""
+        """The number of orphan files that are retained until an operator approves their removal."""
         return self.orphans.count("held", "foreign")
 
 
 @dataclass(frozen=True, slots=True)
 class QueueLine:
-    """Tasks of one kind and priority."""
+    """The task counts for one kind and priority."""
 
     kind: str
     priority: int
-    """Of repairs: how many more shards a blob can lose, as far as was known."""
+    """The task priority. For repairs, it is the last known number of further shards that the blob can lose."""
     pending: int
     running: int
     failing: int
-    """Of the pending: they failed before and wait for another try."""
+    """The number of pending tasks that have failed and await a retry."""
     dead: int
     unreadable: int
-    """Of all of them, repairs that last found fewer good shards than the blob needs."""
+    """The number of repairs, in any state, that last found too few good shards to read the blob."""
     oldest_seconds: float | None
-    """How long the longest waiting one is due."""
+    """The time for which the oldest pending task has been due."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,12 +118,12 @@ class FailingTask:
 
 @dataclass(frozen=True, slots=True)
 class Concern:
-    """Something that does not go away by itself."""
+    """A problem that requires action by an operator."""
 
     text: str
     advice: str
     away: int | None = None
-    """The number of the store that is, where it is about that."""
+    """The number of the lost store, if the problem concerns one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,34 +131,34 @@ class RepairStatus:
     stores: Sequence[StoreStatus]
     losses: Pass
     rebalance: Pass
-    """Moves shards to added stores and re-encodes objects."""
+    """The pass that moves shards to added stores and re-encodes objects."""
     queue: Sequence[QueueLine]
     failing: Sequence[FailingTask]
-    """Some of those whose last attempt failed, the dead first."""
+    """A sample of the tasks whose last attempt failed, dead tasks first."""
     repairs_per_second: float | None = None
-    """Of late; None where that is not known."""
+    """The recent repair rate, or None if unknown."""
     pause: Pause | None = None
 
     @property
     def left_seconds(self) -> float | None:
-        """Until all repairs that wait are done, at the rate of late."""
+        """The estimated time to finish all queued repairs at the recent rate."""
         if not self.repairs_waiting:
             return 0.0
         return self.repairs_waiting / self.repairs_per_second if self.repairs_per_second else None
 
     @property
     def repairs_waiting(self) -> int:
-        """Blobs that are known to be short."""
+        """The number of blobs known to need repair."""
         return sum(line.pending + line.running + line.dead for line in self.queue if line.kind == TaskKind.REPAIR_BLOB)
 
     @property
     def unreadable(self) -> int:
-        """Of these: too few of their shards are left or in reach."""
+        """The number of blobs awaiting repair that have too few reachable shards to be read."""
         return sum(line.unreadable for line in self.queue)
 
     @property
     def without_spare(self) -> int:
-        """Of the others: one more lost shard, and they cannot be read."""
+        """The number of readable blobs that one more lost shard would make unreadable."""
         return sum(
             line.pending + line.running + line.dead - line.unreadable
             for line in self.queue
@@ -168,7 +171,7 @@ class RepairStatus:
 
     @property
     def lost(self) -> Sequence[LostStore]:
-        """Return the stores that are away, and those whose drive has become read-only."""
+        """The stores that are unreachable or whose drive has become read-only."""
         return [store.lost for store in self.stores if store.lost is not None]
 
     @property
@@ -177,7 +180,7 @@ class RepairStatus:
 
     @property
     def unreachable(self) -> int:
-        """Shards on stores that did not answer when they were looked for."""
+        """The number of shards on stores that did not respond to the last scan."""
         return sum(number for name, number in self.losses.counts.items() if name.endswith("/unreachable"))
 
     @property
@@ -193,7 +196,7 @@ class RepairStatus:
 
     @property
     def concerns(self) -> list[Concern]:
-        """What needs a person."""
+        """The problems that require action by an operator."""
         found = []
         if self.pause is not None:
             found.append(Concern(f"{self.pause}.", "To resume: anvil repair resume."))
@@ -221,7 +224,7 @@ class RepairStatus:
 
 
 def counted(blobs: int) -> str:
-    """What the rows of repairs stand for, in words."""
+    """Format a number of blobs for display, such as "3 objects or parts"."""
     return "1 object or part" if blobs == 1 else f"{blobs:,} objects or parts"
 
 
@@ -253,7 +256,10 @@ def _orphan_concerns(store: StoreStatus) -> list[Concern]:
 
 
 def status(region: str) -> RepairStatus:
-    """Of `region`, which must be this node's: its tasks and passes are in the regional database."""
+    """Return the repair status of a region.
+
+    It must be this node's region, because tasks and passes are in the regional database.
+    """
     now = datetime.now(UTC)
     stores = list(Store.objects.select_related("node").filter(region__name=region).order_by("number"))
     names = [LOSSES, REBALANCE, *(name(store.number) for store in stores for name in (scrub_name, orphans_name))]
@@ -282,10 +288,10 @@ def status(region: str) -> RepairStatus:
 
 @dataclass(frozen=True, slots=True)
 class Glance:
-    """What is cheap to know."""
+    """A summary of repair status that is cheap to compute."""
 
     waiting: int
-    """Repairs, counted up to `GLANCE_LIMIT`."""
+    """The number of queued repairs, capped at `GLANCE_LIMIT`."""
     without_spare: bool
     unreadable: bool
     lost: Sequence[LostStore]

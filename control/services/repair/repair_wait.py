@@ -1,7 +1,4 @@
-"""Asking for all passes over the stores and following them, and the repairs they cause, to their end.
-
-One look at a time: whoever waits says how often. Must not know: terminals, files.
-"""
+"""Requests all scan passes and tracks them, and the resulting repairs, to completion. The caller polls for progress."""
 
 from __future__ import annotations
 
@@ -13,19 +10,22 @@ from control.services.repair import repair
 from dataplane.jobs.scans.pass_names import orphans_name, scrub_name
 
 QUIET_SECONDS = 1.0
-"""How long there must be nothing to repair: what a pass found last is on its way to the queue for a moment."""
+"""The time for which the repair queue must stay empty, since a pass's last findings take a moment to reach it."""
 
 RETRY_SECONDS = 15.0
-"""How long repairs that failed get for more tries, once nothing else is left to do and they become no fewer."""
+"""The time allowed for retries once only failed repairs remain and their number has stopped changing."""
 
 
 class WaitForRepair:
-    """From the first look on. Each pass must begin after that: one that is under way began before the damage."""
+    """A tracker for one round of scans and repairs.
+
+    Only passes that start after the first poll count, because one that is already running may have missed the damage.
+    """
 
     def __init__(
         self, region: str, *, origin: Origin, numbers: Sequence[int] = (), remove_orphans: bool = False
     ) -> None:
-        """Raises `NoSuchResource`."""
+        """Select the passes and write the audit entry. Raises `NoSuchResource` for an unknown store."""
         self._origin = origin
         self._remove_orphans = remove_orphans
         self._to_request = repair.pass_names(region, numbers)
@@ -37,7 +37,7 @@ class WaitForRepair:
         repair.record_run(region, origin=origin, numbers=numbers, remove_orphans=remove_orphans)
 
     def look(self, *, skipped: Collection[int] = ()) -> bool:
-        """Whether all is done. Passes over the stores `skipped` are not waited for."""
+        """Poll once and return whether all work is done, ignoring passes over the stores in `skipped`."""
         unwanted = {name(number) for number in skipped for name in (scrub_name, orphans_name)}
         self._request([name for name in self._to_request if name not in unwanted])
         open_passes = [
@@ -56,7 +56,7 @@ class WaitForRepair:
         return self._stands_still(fresh, failed)
 
     def _stands_still(self, fresh: int, failed: int) -> bool:
-        """Nothing to repair for a moment, or nothing but what fails again and again."""
+        """Return whether the repair queue has stayed empty, or held only failing repairs, for long enough."""
         now = time.monotonic()
         if fresh or (fresh, failed) != self._stands_at or not self._stands_since:
             self._stands_at, self._stands_since = (fresh, failed), now
@@ -64,7 +64,7 @@ class WaitForRepair:
         return now - self._stands_since >= (RETRY_SECONDS if failed else QUIET_SECONDS)
 
     def standing(self) -> str:
-        """What is still to be done, in a line."""
+        """Return a one-line description of the remaining work."""
         return self._standing
 
     def _request(self, names: Sequence[str]) -> None:

@@ -1,6 +1,6 @@
-"""Background tasks and leases of this node's region: to look at, and to have tasks tried again or thrown away.
+"""Lists the background tasks and leases in this node's region, and requeues or discards tasks.
 
-Every change is in the audit trail. Must not know what a kind of task does.
+Every change is recorded in the audit trail.
 """
 
 from __future__ import annotations
@@ -20,23 +20,23 @@ from dataplane.metadata.models.fields import ClockTimestamp
 from dataplane.metadata.tasks.task_admin import RegionalTasks
 
 MOST_AT_ONCE = 10_000
-"""Of the tasks of a kind, in one call."""
+"""The maximum number of tasks that one bulk operation processes."""
 
 ROWS_AT_ONCE = 500
 
 
 class State(StrEnum):
     PENDING = "pending"
-    """Due, nobody has taken it yet."""
+    """The task is due and has not been claimed."""
     RUNNING = "running"
     WAITING = "waiting"
-    """It failed, or was put off, and its time has not come."""
+    """The task failed or was postponed, and is not due yet."""
     DEAD = "dead"
-    """Given up: a person must look."""
+    """The task failed permanently and needs an operator."""
 
 
 def tasks_in(state: str | None = None, *, kind: str | None = None) -> QuerySet[TaskRow]:
-    """Raises `InvalidArgument` for a state that there is not."""
+    """Return the tasks, optionally filtered by state and kind. Raises `InvalidArgument` for an unknown state."""
     found = TaskRow.objects.order_by("pk")
     if kind is not None:
         found = found.filter(kind=kind)
@@ -44,7 +44,7 @@ def tasks_in(state: str | None = None, *, kind: str | None = None) -> QuerySet[T
 
 
 def state_of(task: TaskRow, now: datetime | None = None) -> State:
-    """By this node's clock; close enough to look at."""
+    """Return a task's state according to this node's clock, which is accurate enough for display."""
     if task.dead:
         return State.DEAD
     is_due = task.due <= (now or datetime.now(UTC))
@@ -58,7 +58,7 @@ def is_held(lease: LeaseRow, now: datetime | None = None) -> bool:
 
 
 def task_numbered(task_id: int) -> TaskRow:
-    """Raises `NoSuchResource`."""
+    """Return the task with the given ID. Raises `NoSuchResource`."""
     task = TaskRow.objects.filter(pk=task_id).first()
     if task is None:
         raise NoSuchResource("task", str(task_id))
@@ -70,10 +70,10 @@ def leases() -> QuerySet[LeaseRow]:
 
 
 def requeue(task_id: int, *, origin: Origin) -> TaskRow:
-    """A dead task lives again with all its tries before it; one that waits is due now.
+    """Revive a dead task with its attempts reset, or make a waiting task due now.
 
-    Where the same work was enqueued again since it died, that task takes it on, and is returned.
-    Raises `NoSuchResource`, and `OperationAborted` while it runs.
+    If the same work was enqueued again after the task died, the newer task takes it over and is returned. Raises
+    `NoSuchResource`, or `OperationAborted` if the task is running.
     """
     task = task_numbered(task_id)
     with transaction.atomic():
@@ -86,8 +86,10 @@ def requeue(task_id: int, *, origin: Origin) -> TaskRow:
 
 
 def discard(task_id: int, *, origin: Origin, even_alive: bool = False) -> None:
-    """Throws a task away, and with it what it was to do. Raises `NoSuchResource`, and `InvalidArgument` for one that
-    is not dead unless `even_alive`; a worker that runs it is refused when it says what became of it."""
+    """Delete a task without doing its work. If a worker is running it, the worker's result is rejected.
+
+    Raises `NoSuchResource`, or `InvalidArgument` if the task is not dead and `even_alive` is false.
+    """
     task = task_numbered(task_id)
     with transaction.atomic():
         audit.record(origin, "task.discard", _target(task), before=_snapshot(task))
@@ -97,9 +99,9 @@ def discard(task_id: int, *, origin: Origin, even_alive: bool = False) -> None:
 
 
 def requeue_dead(kind: str, *, origin: Origin, even_waiting: bool = False) -> int:
-    """Those of one kind, at most `MOST_AT_ONCE`; how many. Raises `NoSuchResource` for a kind that has no task.
+    """Requeue up to `MOST_AT_ONCE` dead tasks of a kind, and return their number.
 
-    `even_waiting`: those too that failed and whose next try is still to come.
+    With `even_waiting`, failed tasks awaiting a retry are included. Raises `NoSuchResource` if the kind has no tasks.
     """
     which = Q(dead=True)
     if even_waiting:
@@ -108,7 +110,10 @@ def requeue_dead(kind: str, *, origin: Origin, even_waiting: bool = False) -> in
 
 
 def discard_dead(kind: str, *, origin: Origin) -> int:
-    """Those of one kind, at most `MOST_AT_ONCE`; how many. Raises `NoSuchResource` for a kind that has no task."""
+    """Discard up to `MOST_AT_ONCE` dead tasks of a kind, and return their number.
+
+    Raises `NoSuchResource` if the kind has no tasks.
+    """
     return _each(Q(dead=True), kind, "task.discard_kind", origin, RegionalTasks().discard)
 
 
@@ -130,7 +135,7 @@ def _each(which: Q, kind: str, action: str, origin: Origin, change: Callable[[in
 
 
 def condition(state: str) -> Q:
-    """Raises `InvalidArgument` for a state that there is not."""
+    """Return a query filter for tasks in the given state. Raises `InvalidArgument` for an unknown state."""
     now = ClockTimestamp()
     match state:
         case State.DEAD:

@@ -1,1 +1,1 @@
-"""Regions, nodes and stores: what is registered, what lies there, and what cannot be reached."""
+"""Services that register regions, nodes and stores, and track their contents and availability."""

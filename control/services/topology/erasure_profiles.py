@@ -1,4 +1,4 @@
-"""Erasure profiles that buckets name for themselves: which make sense, and which buckets have one."""
+"""Validates and lists the erasure coding profiles set on individual buckets."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from dataplane.placement.domains import domain_count
 
 
 def fitting(text: str, *, region: str) -> Profile:
-    """The profile that `text` names. Raises `InvalidArgument` where the region could never write an object with it."""
+    """Parse an erasure coding profile.
+
+    Raises `InvalidArgument` if it is malformed, has no parity, or needs more failure domains than the region has.
+    """
     try:
         profile = parse_profile(text)
     except ValueError as error:
@@ -32,6 +35,6 @@ def fitting(text: str, *, region: str) -> Profile:
 
 
 def of_buckets(region: str) -> dict[int, str]:
-    """By bucket id, of those that have one of their own."""
+    """Return the explicit profiles of the region's buckets, by bucket ID."""
     rows = Bucket.objects.filter(region__name=region).exclude(profile="")
     return dict(rows.values_list("id", "profile"))

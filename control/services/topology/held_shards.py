@@ -1,6 +1,6 @@
-"""How much lies on each store of this region: counted in the background, kept for whoever asks, or counted now.
+"""Counts the shards and bytes on each store in this region, in the background or on demand.
 
-The last count is kept in the row of a lease that nobody takes. Must not know: files.
+The last background count is stored in a lease row that is never acquired.
 """
 
 from __future__ import annotations
@@ -21,31 +21,33 @@ from dataplane.metadata.redundancy.held_shards import NOTHING_SHORT, Amount, Sho
 NAME = "held-shards"
 EVERY_SECONDS = 15.0
 WHOLE_EVERY_SECONDS = 60.0
-"""How often it is counted while no store is lost."""
+"""The interval between counts while no store is lost."""
 REST_FACTOR = 100.0
-"""A count that took long is followed by a rest so many times as long: it may cost a hundredth of the database."""
+"""The minimum pause after a count, as a multiple of its duration. This limits counting to 1% of database time."""
 LOSS_REST_FACTOR = 10.0
-"""The same while stores are lost: how many objects that degrades is wanted soon."""
+"""The pause factor while stores are lost, when the number of degraded objects is needed sooner."""
 CHEAP_SECONDS = 0.02
-"""What counts no longer is counted by each node for itself while nothing changes: a database at rest is not written
-to."""
+"""The duration below which an unchanged count is not stored.
+
+Each node then counts for itself, which avoids writes to an idle database.
+"""
 
 _confirmed: Final[dict[float, float]] = {}
-"""By the time of the last count: when this process found it unchanged."""
+"""The time at which this process last confirmed the stored count, keyed by that count's timestamp."""
 
 
 @dataclass(frozen=True, slots=True)
 class Count:
     at: float
-    """Unix seconds."""
+    """The time of the count, in Unix seconds."""
     took_seconds: float
     stores: Mapping[int, Amount] = field(default_factory=dict)
     parity: Mapping[int, Mapping[int, int]] = field(default_factory=dict)
-    """Of each store: its shards by how many shards their objects can lose."""
+    """The shard counts of each store, grouped by the number of shards that their objects can lose."""
     lost: frozenset[int] = frozenset()
-    """The stores that could not be reached."""
+    """The numbers of the stores that were unreachable."""
     short: Shortage = NOTHING_SHORT
-    """For want of these."""
+    """The counts of objects degraded by the unreachable stores."""
 
     def on(self, numbers: Collection[int]) -> Amount:
         return sum((self.stores.get(number, Amount()) for number in numbers), Amount())
@@ -56,8 +58,11 @@ class Count:
 
 
 def look(lost: frozenset[int] = frozenset()) -> Count:
-    """Called every `EVERY_SECONDS` by the background process of each node; one of them counts. `lost`: the numbers of
-    stores that cannot be reached. The last count."""
+    """Recount the shards if a count is due, and return the latest count.
+
+    Each node's background process calls this every `EVERY_SECONDS`, and they share the result. `lost` holds the numbers
+    of the unreachable stores.
+    """
     before, now = last(), datetime.now(UTC)
     if before is not None:
         is_whole = not (lost or before.lost)
@@ -89,7 +94,7 @@ def _is_same(before: Count, count: Count) -> bool:
 
 
 def last() -> Count | None:
-    """None before the first."""
+    """Return the last stored count, or None if there is none."""
     row = LeaseRow.objects.filter(name=NAME).first()
     return None if row is None or row.cursor is None else _read(row.cursor)
 
@@ -107,7 +112,7 @@ def _read(found: dict[str, Any]) -> Count:
 
 
 def counted_now(numbers: Collection[int], *, region: str) -> Amount | None:
-    """What lies on these stores; None where that is another region's, or its database does not answer."""
+    """Count the data on the given stores now. Return None for another region or if the database is unavailable."""
     if region != installed().regional.region:
         return None
     try:

@@ -1,7 +1,4 @@
-"""Finds the stores that are lost: their node reports a fault, is down, or has not seen them work for some minutes.
-
-This module knows nothing of what the stores hold.
-"""
+"""Finds lost stores: those whose node reports a fault, is down, or has not seen them work for several minutes."""
 
 from __future__ import annotations
 
@@ -44,14 +41,14 @@ class LostStore:
     """The host name, or the id if the node has none."""
     node_id: str
     path: str
-    """Empty if its node runs a version that does not report paths."""
+    """The storage path, which is empty if the node runs a release that does not report paths."""
     reason: str
-    """One of `REASONS`, unless a later version reported it."""
+    """The reason for the loss: one of `REASONS`, unless a later release reported it."""
     detail: str
 
     @property
     def is_readable(self) -> bool:
-        """Return whether its shards can still be read, so that no object is degraded by it."""
+        """Whether the store's shards can still be read, in which case it degrades no objects."""
         return self.reason == FaultReason.READ_ONLY
 
     @property
@@ -81,7 +78,7 @@ def lost_stores(region: str) -> frozenset[int]:
 
 
 def down_nodes() -> frozenset[str]:
-    """Return the ids of the nodes that this one cannot reach. A suspected node may still answer."""
+    """Return the IDs of the nodes that this node cannot reach. Suspect nodes may still respond and are excluded."""
     deployment = installed_if_any()
     view = deployment.members() if deployment is not None else None
     if view is None:

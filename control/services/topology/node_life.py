@@ -1,7 +1,4 @@
-"""The life of a node after its registration: drained, kept, removed. A node is drained by having its stores leave.
-
-Must not know: shards, how they are moved, who lives.
-"""
+"""Drains, reactivates and removes registered nodes. Draining a node marks its stores as leaving."""
 
 from __future__ import annotations
 
@@ -18,11 +15,11 @@ from dataplane.contracts import StoreState
 from dataplane.errors import InvalidArgument, NodeNotEmpty, NoSuchResource
 
 LEAST_OF_AN_ID = 4
-"""Characters that may stand for a whole node id."""
+"""The minimum length of a prefix that can stand for a node ID."""
 
 
 def node_named(name: str, *, region: str | None = None) -> Node:
-    """By its id, the beginning of one, or its host's name, while only one node has it."""
+    """Return the node that is uniquely identified by an ID, an ID prefix or a host name."""
     nodes = Node.objects.select_related("region", "cell")
     if region is not None:
         nodes = nodes.filter(region=region_named(region))
@@ -40,10 +37,10 @@ def node_named(name: str, *, region: str | None = None) -> Node:
 
 
 def drain(node: Node, *, force: bool = False, origin: Origin) -> Node:
-    """From now on its stores give their shards to those of other nodes, while it serves on. Repeating it is no harm.
+    """Start moving a node's shards to other nodes while it continues to serve. The call is idempotent.
 
-    Raises `InvalidArgument` where the shards have nowhere to go: without `force` where a blob written on all nodes
-    would find too few, and always for the last node with stores.
+    Raises `InvalidArgument` for the last node with stores and, unless `force` is set, if too few nodes would remain for
+    a blob that spans all of them.
     """
     with transaction.atomic():
         stores.require_places_elsewhere(node, force=force)
@@ -57,9 +54,9 @@ def drain(node: Node, *, force: bool = False, origin: Origin) -> Node:
 
 
 def cancel_drain(node: Node, *, origin: Origin) -> Node:
-    """The node is one like the others again, also where it was removed; what has moved away comes back by rebalancing.
+    """Reactivate a draining or removed node. Shards that have already moved return through rebalancing.
 
-    Stores that were removed before it was drained stay removed.
+    Stores that were removed before the drain stay removed.
     """
     with transaction.atomic():
         locked = _locked(node)
@@ -72,7 +69,7 @@ def cancel_drain(node: Node, *, origin: Origin) -> Node:
 
 
 def remove(node: Node, *, origin: Origin) -> Node:
-    """It does not start again after this. Raises `NodeNotEmpty` while a shard may be on one of its stores."""
+    """Mark a node as removed so that it cannot start again. Raises `NodeNotEmpty` if its stores may hold shards."""
     with transaction.atomic():
         locked = _locked(node)
         if locked.state == NodeState.REMOVED:

@@ -1,4 +1,4 @@
-"""Nodes and stores as they register at their start. Whether they live is gossip's business."""
+"""Registers nodes and stores at startup. Liveness is tracked separately, by gossip."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ from dataplane.contracts import StoreRecord, StoreState
 from dataplane.errors import InvalidArgument, NodeRemoved, NoSuchResource, QuotaExceeded
 
 STORE_NUMBER_LIMIT = 32_767
-"""Blob rows keep store numbers as smallint."""
+"""The highest store number, limited by the smallint type used in blob rows."""
 AWAY_SECONDS = 180.0
-"""A store that works is seen every minute."""
+"""The time without a report after which a store counts as lost. A working store is reported every minute."""
 _MOST_SEEN = 256
 
 _NODE_AUDITED = ("node_id", "hostname", "api_address", "version")
@@ -31,11 +31,11 @@ _STORE_AUDITED = ("store_id", "number", "weight", "capacity_bytes", "read_only")
 
 @dataclass(frozen=True, slots=True)
 class Sighting:
-    """Of a node, by its stores."""
+    """The last time a node reported a working store, and the node's addresses."""
 
     seen_at: datetime
     addresses: Sequence[str]
-    """Where peers reach it, as multiaddrs, best first."""
+    """The multiaddrs advertised to peers, in order of preference."""
 
 
 def register_node(
@@ -49,10 +49,10 @@ def register_node(
     cluster_addresses: Sequence[str] = (),
     version: str = "",
 ) -> Node:
-    """Makes the node known, or refreshes what it says of itself. The region must exist, the cell is made.
+    """Register a node or update its details. The region must exist, and the cell is created if necessary.
 
-    Audited where something changed but the start time and where peers reach it, so that a restart leaves no row. Raises
-    `NodeRemoved`.
+    Changes to the start time and cluster addresses are not audited, so a restart adds no entry. Raises `NodeRemoved`
+    for a removed node.
     """
     if not 1 <= len(node_id) <= 64:
         raise InvalidArgument("node id", node_id, "1 to 64 characters are allowed.")
@@ -93,11 +93,12 @@ def register_node(
 def register_store(
     store_id: str, *, node: Node, origin: Origin, capacity_bytes: int = 0, weight: float | None = None
 ) -> int:
-    """The store's number in its region: the same for ever, also when the drive has moved to another node.
+    """Register a store and return its number in the region, which never changes even if the drive moves to another
+    node.
 
-    The weight is the capacity in TiB unless given, here or by an operator. What a node that is drained brings along
-    leaves with it; a store that left with another node is one like the others again. Raises `InvalidArgument` for a
-    store of another region.
+    The weight is the capacity in TiB unless it is passed here or was set by an operator. A store that joins a draining
+    node is marked as leaving. A store that was drained with one node becomes active when it moves to an active node.
+    Raises `InvalidArgument` for a store from another region.
     """
     if not 1 <= len(store_id) <= 64:
         raise InvalidArgument("store id", store_id, "1 to 64 characters are allowed.")
@@ -140,7 +141,7 @@ def register_store(
 
 
 def stores_of(region: str) -> list[StoreRecord]:
-    """All stores of a region by number; their paths are known to their nodes only. One that leaves takes nothing."""
+    """Return the region's stores in number order, without their paths. Stores that are not active are read-only."""
     rows = Store.objects.select_related("node").filter(region__name=region).order_by("number")
     return [
         StoreRecord(
@@ -155,7 +156,7 @@ def stores_of(region: str) -> list[StoreRecord]:
 
 
 def seen_lately(region: str) -> dict[str, Sighting]:
-    """The nodes of a region that work and have peers, by their ids; by the database's clock."""
+    """Return the region's recently seen nodes that have cluster addresses, by ID, using the database clock."""
     rows = (
         Node.objects.filter(region__name=region)
         .exclude(state=NodeState.REMOVED)
@@ -169,12 +170,12 @@ def seen_lately(region: str) -> dict[str, Sighting]:
 
 
 def weight_of(capacity_bytes: int) -> float:
-    """Where no operator says otherwise: the capacity in TiB, 1 where it is not known."""
+    """Return a store's default weight: its capacity in TiB, or 1 if the capacity is unknown."""
     return capacity_bytes / 2**40 if capacity_bytes > 0 else 1.0
 
 
 def _state_on(node: Node) -> dict[str, Any]:
-    """Of a store that comes to the node."""
+    """Return the state fields for a store that joins the node."""
     leaves = node.state == NodeState.DRAINING
     return {"state": (StoreState.LEAVING if leaves else StoreState.ACTIVE).value, "left_with_node": leaves}
 

@@ -1,4 +1,4 @@
-"""Regions: made before their first node starts, removed after their last one is gone."""
+"""Creates and deletes regions. A region must exist before its first node starts and until its last one is gone."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from dataplane.errors import AlreadyExists, InUse, NoSuchResource
 _AUDITED = ("name",)
 _MOST_NODES = 1024
 _URLS_OF_A_REGION = 4
-"""Tried one after the other while a client waits."""
+"""The maximum number of endpoints per region. They are tried in turn while a client waits."""
 
 
 def ensure(name: str, *, origin: Origin) -> tuple[Region, bool]:
-    """The region of that name and whether it was made now."""
+    """Get or create a region, and return it and whether it was created."""
     validate_region_name(name)
     with transaction.atomic():
         region, created = Region.objects.get_or_create(name=name)
@@ -35,7 +35,7 @@ def create(name: str, *, origin: Origin) -> Region:
 
 
 def delete(region: Region, *, origin: Origin) -> None:
-    """Raises `InUse` while buckets, nodes, stores or cells belong to it."""
+    """Delete a region. Raises `InUse` if it has buckets, nodes, stores or cells."""
     with transaction.atomic():
         locked = Region.objects.select_for_update().filter(pk=region.pk).first()
         if locked is None:
@@ -48,7 +48,7 @@ def delete(region: Region, *, origin: Origin) -> None:
 
 
 def endpoints(*, beside: str) -> dict[str, list[str]]:
-    """Where nodes of all regions but `beside` say that clients reach them: by region, those seen last before others."""
+    """Return the advertised API URLs of every region except `beside`, with the most recently seen nodes first."""
     rows = (
         Node.objects.exclude(region__name=beside)
         .exclude(state=NodeState.REMOVED)

@@ -1,4 +1,4 @@
-"""How much room stores have together: those on one drive share it, also where their nodes are several. Pure."""
+"""Sums the capacity of stores. Stores on the same drive share its space, even if they belong to different nodes."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Protocol
 
 
 class OnDrive(Protocol):
-    """A store as its node saw it last."""
+    """A store's drive and capacity as last reported by its node."""
 
     @property
     def pk(self) -> int: ...
@@ -39,7 +39,7 @@ class Room:
 
 
 def room_of(stores: Iterable[OnDrive]) -> Room:
-    """Each drive once. Where its stores were seen at different times, the one with more room counts."""
+    """Return the combined capacity of the stores, counting each drive once. If reports differ, the larger is used."""
     drives: dict[str, tuple[int, int]] = {}
     for store in stores:
         drive = store.drive or f"store {store.pk}"

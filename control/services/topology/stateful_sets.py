@@ -1,4 +1,4 @@
-"""Whether a pod of a Kubernetes StatefulSet ends for good, because the set was made smaller, or only restarts."""
+"""Determines whether a Kubernetes StatefulSet pod is being removed by a scale-down or is only restarting."""
 
 from __future__ import annotations
 
@@ -10,7 +10,10 @@ from gossip.discovery.kubernetes_api import KubernetesApi
 
 
 def is_scaled_down(api: KubernetesApi, name: str, pod: str) -> bool:
-    """Raises `CannotAsk`, and `InvalidArgument` where `pod` is none of the StatefulSet `name`."""
+    """Return whether the StatefulSet has been scaled down to exclude the pod.
+
+    Raises `CannotAsk` if the API request fails, and `InvalidArgument` if the pod does not belong to the set.
+    """
     owner, _, number = pod.rpartition("-")
     if owner != name or not number.isdecimal():
         raise InvalidArgument("node", pod, f"pods of the StatefulSet {name} are called {name}-0, {name}-1 ...")
@@ -23,7 +26,10 @@ async def _read(api: KubernetesApi, name: str) -> Any:
 
 
 def _is_left_out(stateful_set: Any, number: int) -> bool:
-    """False too while the whole set is deleted or stopped: then no node is left that could take the shards."""
+    """Return whether the pod's ordinal is outside the set's range.
+
+    Return False if the whole set is being deleted or scaled to zero, because no node would remain to take the shards.
+    """
     if stateful_set["metadata"].get("deletionTimestamp"):
         return False
     wanted = stateful_set["spec"]

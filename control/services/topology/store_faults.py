@@ -1,4 +1,4 @@
-"""The faults that nodes find on their drives, kept in the rows of the stores so that every node can name them."""
+"""Records the drive faults that nodes detect in the store rows, so that any node can report them."""
 
 from __future__ import annotations
 
@@ -43,5 +43,5 @@ def recorded(region: str) -> list[LostStore]:
 
 
 def as_text(value: str) -> str:
-    """Escape what neither PostgreSQL nor a metric label takes: NUL, and the bytes of a path that are not UTF-8."""
+    """Escape NUL and non-UTF-8 path bytes, which PostgreSQL and metric labels do not accept."""
     return value.encode(errors="backslashreplace").decode().replace("\0", "\\x00")

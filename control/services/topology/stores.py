@@ -1,7 +1,4 @@
-"""The life of a store after its registration: weighed, read-only, leaving, removed; and what the data plane is told.
-
-Must not know: drives, how shards are moved.
-"""
+"""Manages the weight, read-only flag and removal of registered stores, and reports their state to the data plane."""
 
 from __future__ import annotations
 
@@ -27,7 +24,7 @@ _AUDITED = ("store_id", "number", "state", "read_only", "fixed_weight")
 
 
 def store_numbered(number: int, *, region: str | None = None) -> Store:
-    """The region may be left out while only one has a store of that number."""
+    """Return the store with the given number. The region can be omitted if the number is unique across regions."""
     stores = Store.objects.select_related("region", "node").filter(number=number)
     if region is not None:
         stores = stores.filter(region=region_named(region))
@@ -40,14 +37,14 @@ def store_numbered(number: int, *, region: str | None = None) -> Store:
 
 
 def set_read_only(store: Store, *, read_only: bool, origin: Origin) -> Store:
-    """Nodes follow within seconds. What is on the store stays and is read."""
+    """Set or clear a store's read-only flag. Nodes apply it within seconds, and existing shards remain readable."""
     return _change(store, "store.set_read_only", origin, read_only=read_only)
 
 
 def reweight(store: Store, weight: float | None, *, origin: Origin) -> Store:
-    """Its part of new shards beside the others' weights; None: reset it to the capacity in TiB.
+    """Set a store's relative placement weight, or reset it to the capacity in TiB if `weight` is None.
 
-    Nodes follow within seconds, and shards move until each store has what its weight implies.
+    Nodes apply the change within seconds, and shards move until their distribution matches the weights.
     """
     if weight is not None and not 0 < weight <= MOST_WEIGHT:
         raise InvalidArgument(
@@ -58,10 +55,10 @@ def reweight(store: Store, weight: float | None, *, origin: Origin) -> Store:
 
 
 def begin_removal(store: Store, *, force: bool = False, origin: Origin) -> Store:
-    """From now on its shards move to other stores; repeating it does no harm.
+    """Start moving a store's shards to other stores. The call is idempotent.
 
-    Raises `InvalidArgument` where they have nowhere to go: without `force` where objects written on all of the
-    region's stores would find too few, and always for the last store.
+    Raises `InvalidArgument` for the last store and, unless `force` is set, if too few stores would remain for objects
+    that span all of the region's stores.
     """
     if store.state != StoreState.ACTIVE:
         return store
@@ -77,8 +74,11 @@ def begin_removal(store: Store, *, force: bool = False, origin: Origin) -> Store
 
 
 def require_places_elsewhere(node: Node, *, force: bool) -> None:
-    """The same for all stores of a node, inside the transaction that has them leave: no node gets two shards of a blob
-    for it, unless `force`d."""
+    """Raise `InvalidArgument` if the other nodes cannot take this node's shards.
+
+    Unless `force` is set, they must be able to do so without any node holding two shards of a blob. Call this in the
+    transaction that marks the stores as leaving.
+    """
     active = _lock_active(node.region)
     left = [record for record in active if record.node_id != node.node_id]
     if len(left) == len(active):
@@ -102,7 +102,10 @@ def stay_with_node(store: Store, *, origin: Origin) -> Store:
 def _require_places(
     name: str, value: object, active: list[StoreRecord], left: list[StoreRecord], *, places: int, without_place: str
 ) -> None:
-    """`places` are left for the shards of an object; `without_place` says what becomes of those beyond."""
+    """Raise `InvalidArgument` if the current profile has more shards than the remaining `places`.
+
+    `without_place` tells the operator what would happen to the excess shards.
+    """
     now, then = fitting_profiles(active)[0], fitting_profiles(left)[0]
     if now.shards > places:
         raise InvalidArgument(
@@ -115,7 +118,7 @@ def _require_places(
 
 
 def cancel_removal(store: Store, *, origin: Origin) -> Store:
-    """The store is one like the others again; what has moved away does not come back by itself."""
+    """Make a store active again. This does not move back the shards that have already left."""
     if store.left_with_node:
         raise InvalidArgument(
             "store",
@@ -126,7 +129,7 @@ def cancel_removal(store: Store, *, origin: Origin) -> Store:
 
 
 def end_removal(number: int, *, region: str, origin: Origin) -> bool:
-    """No shard is on the store any more; False where it is not leaving (any more)."""
+    """Mark an emptied store as removed. Return False if it is not in the leaving state."""
     with transaction.atomic():
         store = Store.objects.select_for_update().filter(region__name=region, number=number).first()
         if store is None or store.state != StoreState.LEAVING:
@@ -136,13 +139,16 @@ def end_removal(number: int, *, region: str, origin: Origin) -> bool:
 
 
 def record_replacement(store_id: str, *, origin: Origin, path: str) -> None:
-    """For the audit trail: another drive has taken the store's place, empty."""
+    """Record in the audit trail that an empty drive has replaced the store's drive."""
     with transaction.atomic():
         audit.record(origin, "store.replace", store_id, after={"path": path})
 
 
 def seen(spaces: Mapping[int, StoreSpace], *, region: str, machine: str = "") -> None:
-    """The stores by number work right now and have so much space. `machine`: what numbers their drives."""
+    """Record that the given stores are working, with their current space.
+
+    `machine` identifies the host within which their device numbers are unique.
+    """
     for number, space in sorted(spaces.items()):
         Store.objects.filter(region__name=region, number=number).update(
             last_seen_at=Now(),
@@ -153,7 +159,7 @@ def seen(spaces: Mapping[int, StoreSpace], *, region: str, machine: str = "") ->
 
 
 def conditions(region: str, *, grace_seconds: float) -> dict[int, StoreCondition]:
-    """What the data plane must know of each store of a region; by the database's clock."""
+    """Return the state, availability and free space of each store in a region, using the database clock."""
     age = ExpressionWrapper(Now() - F("last_seen_at"), output_field=django_fields.DurationField())
     found = {}
     for row in Store.objects.select_related("node__cell").filter(region__name=region).annotate(unseen=age):
@@ -170,13 +176,13 @@ def record_of(row: Store) -> StoreRecord:
 
 
 def _lock_active(region: Region) -> list[StoreRecord]:
-    """The active stores of a region; nobody else removes one meanwhile."""
+    """Lock and return the region's active stores, so that none can be removed concurrently."""
     rows = Store.objects.select_for_update(of=("self",)).select_related("node__cell")
     return [record_of(row) for row in rows.filter(region=region, state=StoreState.ACTIVE.value)]
 
 
 def _change(store: Store, action: str, origin: Origin, **values: object) -> Store:
-    """Audited where it changes something."""
+    """Update a store's fields and write an audit entry, unless no audited field changes."""
     with transaction.atomic():
         locked = Store.objects.select_for_update().filter(pk=store.pk).first()
         if locked is None:
