@@ -1,1 +1,1 @@
-"""Requests, capacity and their history, as the console, the REST API and commands show them."""
+"""Current and historical request and capacity statistics for the console, the REST API and the commands."""

@@ -1,4 +1,4 @@
-"""What buckets hold now, as far as this node's region knows."""
+"""Loads the current storage usage of the buckets in this node's region."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SILENCE = "Bucket usage is not available: the regional database is unreachable"
 
 
 def learn_usage(rows: Iterable[Bucket]) -> None:
-    """Asks the region once for all of them. Buckets of other regions, whose databases are elsewhere, learn nothing."""
+    """Attach usage to each bucket with one regional query. Buckets in other regions are skipped."""
     ours = {row.pk: row for row in rows if row.region.name == installed().regional.region}
     try:
         held = BucketUsageRow.objects.in_bulk(list(ours))

@@ -1,6 +1,7 @@
-"""Draws series as SVG paths, with the texts beside them. Pure: the template and the style sheet do the rest.
+"""Renders time series as SVG paths and labels for the chart template.
 
-The paths are in steps and per cent of the highest value, and stretch to the page; texts do not.
+Path coordinates are in time steps and percent of the axis height, so the paths scale with the page while the labels do
+not.
 """
 
 from __future__ import annotations
@@ -22,9 +23,9 @@ class Unit:
     text: Callable[[float], str]
     short: Callable[[float], str]
     base: int
-    """The axis ends at 1, 2 or 5 times a power of ten, within a power of this."""
+    """The factor between unit prefixes. The axis maximum is a power of this base times 1, 2, 5, 10, 20 and so on."""
     least: float
-    """Where it ends at least."""
+    """The smallest allowed axis maximum."""
 
 
 COUNT: Final = Unit(count_text, short_count, 1000, 10)
@@ -37,9 +38,9 @@ class Line:
     name: str
     values: Values
     colour: str
-    """A class of charts.css."""
+    """The name of a class in charts.css."""
     summary: str
-    """Of the whole span, beside the name."""
+    """A summary of the whole time span, shown next to the name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,13 +61,13 @@ class Chart:
     top: str
     middle: str
     empty: str
-    """What will be here; "" where there is something."""
+    """The placeholder text for an empty chart, or "" if there is data."""
     texts: Sequence[str]
-    """Of each step, for whoever points at it."""
+    """The tooltip text for each step."""
 
 
 def draw(title: str, lines: Sequence[Line], unit: Unit, *, note: str = "", empty: str = "", top: float = 0) -> Chart:
-    """Empty where no line has a value other than 0. `top`: where the axis ends, if not above the highest value."""
+    """Build a chart, which is empty if no line has a nonzero value. `top` overrides the automatic axis maximum."""
     highest = max((value for line in lines for value in line.values if value), default=0.0)
     top = top or axis_end(highest, unit)
     several = len(lines) > 1
@@ -93,7 +94,7 @@ def draw(title: str, lines: Sequence[Line], unit: Unit, *, note: str = "", empty
 
 
 def axis_end(highest: float, unit: Unit) -> float:
-    """A round number that is not below the highest value."""
+    """Return a round axis maximum that is at least `highest`."""
     if highest <= unit.least:
         return unit.least
     factor = float(unit.base) ** math.floor(math.log(highest, unit.base) + 1e-9)
@@ -102,8 +103,10 @@ def axis_end(highest: float, unit: Unit) -> float:
 
 
 def _paths(values: Values, top: float) -> tuple[str, str]:
-    """The line, and the area below it: a level for each step, with gaps where nothing is known. Nothing where all is 0:
-    it would hide others."""
+    """Return the SVG paths of a step line and the area below it, with gaps for unknown values.
+
+    An all-zero series is not drawn, because it would cover other lines.
+    """
     if not any(values):
         return "", ""
     line, area = [], []
@@ -132,7 +135,7 @@ class Tick:
 
 
 def ticks(starts: Sequence[datetime], span: Span) -> list[Tick]:
-    """Where a quarter of the day, a week or a month begins."""
+    """Return the time axis ticks: every six hours for a day, weekly for a month, and quarterly for a year."""
     found = []
     for step, start in enumerate(starts):
         percent = 100 * step / len(starts)

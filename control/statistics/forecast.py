@@ -1,4 +1,4 @@
-"""When something will be full, if it goes on growing as it did. Pure."""
+"""Estimates when storage will reach its limit by extrapolating recent growth."""
 
 from __future__ import annotations
 
@@ -7,17 +7,19 @@ from datetime import datetime, timedelta
 from typing import Final
 
 LEAST: Final = timedelta(days=3)
-"""Less says nothing about the next weeks."""
+"""The minimum history needed for a meaningful forecast."""
 LOOKS_BACK: Final = timedelta(days=30)
 LONGEST_DAYS: Final = 3650
 
 Level = tuple[datetime, int]
-"""What was held from a moment on."""
+"""A time and the amount stored from that time on."""
 
 
 def days_left(levels: Sequence[Level], limit: int, now: datetime) -> float | None:
-    """Until `limit` is reached, by the growth of the last month; infinite where there is none. None: not enough is
-    known."""
+    """Return the days until `limit` is reached at the last month's growth rate.
+
+    The result is infinite if there was no growth, and None if the history is too short.
+    """
     if not levels or now - levels[0][0] < LEAST:
         return None
     since, before = levels[0]
@@ -33,7 +35,7 @@ def days_left(levels: Sequence[Level], limit: int, now: datetime) -> float | Non
 
 
 def full_text(levels: Sequence[Level], limit: int | None, now: datetime) -> str:
-    """As a person reads it; "" where there is nothing that could be full."""
+    """Return the forecast as display text, or "" if there is no limit."""
     if not limit:
         return ""
     left = days_left(levels, limit, now)

@@ -1,4 +1,4 @@
-"""The history of a region, node, tenant or bucket, in even steps over a day, a month or a year."""
+"""Loads the statistics of a region, node, tenant or bucket in equal steps over a day, a month or a year."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Span:
     name: str
     steps: int
     minutes: int
-    """Of a step: as long as the rows are that have the oldest of it."""
+    """The length of a step, which matches the resolution of the oldest rows in the span."""
 
     def starts(self, now: datetime) -> list[datetime]:
         last, step = beginning(now, self.minutes), timedelta(minutes=self.minutes)
@@ -37,7 +37,7 @@ SPANS: Final[Mapping[str, Span]] = {
 
 @dataclass(slots=True)
 class Point:
-    """Requests that ended in one step, and what was held at its end; None: not known."""
+    """The requests completed in one step and the storage levels at its end. None means unknown."""
 
     starts: datetime
     requests: int = 0
@@ -55,7 +55,7 @@ class Point:
         return percentile(self.latencies, share)
 
     def add(self, other: Point) -> None:
-        """One that follows."""
+        """Merge a later point into this one, summing its counters and adopting its storage levels."""
         for name in _SUMS:
             setattr(self, name, getattr(self, name) + getattr(other, name))
         for name in _LEVELS:
@@ -76,7 +76,7 @@ class History:
     span: Span
     points: Sequence[Point]
     levels: Sequence[Point]
-    """What was held during the whole year as it was measured, for what grows slowly."""
+    """The storage measurements for the whole year, used to follow slow growth."""
 
     @property
     def total(self) -> Point:
@@ -84,7 +84,10 @@ class History:
 
 
 def history_of(subject: str, span: Span, now: datetime | None = None) -> History:
-    """`subject` as `dataplane.traffic` writes it. Raises django.db.Error where the regional database is unreachable."""
+    """Return the history of a subject, named as in `dataplane.traffic`.
+
+    Raises django.db.Error if the regional database is unavailable.
+    """
     query = StatisticsRow.objects.filter(subject=subject).order_by("starts")
     rows = installed().regional.report(query.values_list("starts", *_SUMS, *_LEVELS, "latencies"))
     points = [_point(row) for row in rows]
@@ -98,7 +101,7 @@ def _point(row: Any) -> Point:
 
 
 def arranged(rows: Sequence[Point], span: Span, now: datetime) -> History:
-    """`rows` by their time. Pure."""
+    """Aggregate rows, which must be sorted by time, into the steps of a span."""
     points = [Point(starts) for starts in span.starts(now)]
     places = {point.starts: point for point in points}
     levels = [row for row in rows if row.stored_bytes is not None or row.used_bytes is not None]
@@ -118,7 +121,7 @@ def arranged(rows: Sequence[Point], span: Span, now: datetime) -> History:
 
 
 def joined(points: Iterable[Point], period: Callable[[datetime], object]) -> list[Point]:
-    """One for each `period` of those that follow each other."""
+    """Merge consecutive points that belong to the same `period`."""
     found: list[Point] = []
     last: object = None
     for point in points:

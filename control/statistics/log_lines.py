@@ -1,4 +1,4 @@
-"""What the processes of all nodes of the region logged, the newest first."""
+"""Queries the log lines of all processes on the region's nodes, newest first."""
 
 from __future__ import annotations
 
@@ -22,9 +22,10 @@ LOG_COLUMNS: Final = ("id", "at", "node", "process", "level", "message", "fields
 def log_lines(
     *, node: str = "", process: str = "", level: str = "", text: str = "", before: int = 0
 ) -> QuerySet[LogLineRow]:
-    """`level` and above; `text` in the message or a field; `before`: the id of the last line of the page before.
+    """Return the log lines that match the filters, newest first.
 
-    Raises `InvalidArgument`, `NoSuchResource`.
+    `level` is the minimum level, `text` is searched in the message and fields, and `before` is the last ID of the
+    previous page. Raises `InvalidArgument` or `NoSuchResource`.
     """
     if level and level not in LEVELS:
         raise InvalidArgument("level", level, f"give one of {', '.join(LEVELS)}.")

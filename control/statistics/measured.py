@@ -1,4 +1,4 @@
-"""What the control plane adds to the statistics: whose buckets are whose, and how full the drives are."""
+"""Provides the control plane's inputs to the statistics: bucket ownership and drive usage."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ class Space(NamedTuple):
 
 
 def tenants_of_buckets(region: str) -> dict[int, int]:
-    """Ids of all buckets of the region with those of their tenants."""
+    """Return the tenant ID of each bucket in the region, by bucket ID."""
     rows = Bucket.objects.filter(region__name=region).exclude(state=BucketPhase.CREATING)
     return dict(rows.order_by("pk").values_list("pk", "tenant_id"))
 
 
 def drive_spaces(region: str) -> list[Space]:
-    """Of the region and its nodes, as far as they have told."""
+    """Return the reported drive usage and capacity of the region and of each of its nodes."""
     stores = Store.objects.filter(region__name=region, state=StoreState.ACTIVE, last_seen_at__isnull=False)
     by_node: dict[str, list[Store]] = {}
     for store in stores.select_related("node"):

@@ -1,4 +1,4 @@
-"""Whose history is meant, by the names that people type; and the history as programs read it."""
+"""Resolves bucket, tenant and node names to statistics subjects, and returns their history as rows."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ COLUMNS = (
 
 
 def subject_named(region: str, *, bucket: str = "", tenant: str = "", node: str = "") -> str:
-    """The whole region where none is given. Raises `InvalidArgument`, `NoSuchBucket`, `NoSuchResource`."""
+    """Return the subject for a bucket, tenant or node, or for the region if none is given.
+
+    Raises `InvalidArgument`, `NoSuchBucket` or `NoSuchResource`.
+    """
     if sum(map(bool, (bucket, tenant, node))) > 1:
         raise InvalidArgument("bucket, tenant, node", bucket or tenant, "name one of them, or none for the region.")
     if bucket:
@@ -28,7 +31,7 @@ def subject_named(region: str, *, bucket: str = "", tenant: str = "", node: str 
 
 
 def history_rows(subject: str, span: str) -> list[dict[str, Any]]:
-    """One for each step of the span, the oldest first. Raises `InvalidArgument`."""
+    """Return one row per step of the span, oldest first. Raises `InvalidArgument` for an unknown span."""
     if span not in SPANS:
         raise InvalidArgument("span", span, f"give one of {', '.join(SPANS)}.")
     return [_row(point) for point in history_of(subject, SPANS[span]).points]

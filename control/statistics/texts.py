@@ -1,4 +1,4 @@
-"""Numbers as the charts say them. Pure, and fast: a page has thousands."""
+"""Formats numbers for charts. The functions must be fast, because a page formats thousands of values."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ def count_text(number: float) -> str:
 
 
 def size_text(size: float) -> str:
-    """As Django's `filesizeformat`."""
+    """Format a size like Django's `filesizeformat`."""
     size, unit = _scaled(size)
     return f"{size:,.1f} {_UNITS[unit]}" if unit else f"{size:,.0f} {'byte' if size == 1 else 'bytes'}"
 
@@ -22,7 +22,7 @@ def seconds_text(seconds: float) -> str:
 
 
 def short_count(number: float) -> str:
-    """For an axis: 20k."""
+    """Format a count compactly for an axis label, such as 20k."""
     for unit, factor in (("G", 10**9), ("M", 10**6), ("k", 10**3)):
         if number >= factor:
             return f"{round(number / factor, 1):g}{unit}"
@@ -35,7 +35,7 @@ def short_size(size: float) -> str:
 
 
 def _scaled(size: float) -> tuple[float, int]:
-    """In the largest of `_UNITS` that fits, and which that is."""
+    """Scale a size to the largest unit that fits, and return the value and the unit's index in `_UNITS`."""
     unit = 0
     while size >= 1024 and unit < len(_UNITS) - 1:
         size /= 1024

@@ -1,4 +1,4 @@
-"""Watching requests live, of all nodes of the region."""
+"""Traces live requests on all nodes in the region."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ from dataplane.metadata.models.fields import ClockTimestamp
 from dataplane.usage.trace import Wanted
 
 WATCHED_FOR: Final = timedelta(seconds=15)
-"""After each question: who asks no more does not watch any more."""
+"""The time after its last poll at which a watcher expires."""
 SETTLED_AFTER: Final = timedelta(milliseconds=300)
-"""Rows may become visible in another order than their numbers have."""
+"""The minimum age of a row before it is read, because rows can become visible out of ID order."""
 WATCHERS_LIMIT: Final = 20
 ROWS_AT_ONCE: Final = 100
 
 
 def wanted_of(given: Mapping[str, Any]) -> Wanted:
-    """From what people type. Raises `InvalidArgument`."""
+    """Build a trace filter from user input. Raises `InvalidArgument`."""
     status, slower = str(given.get("status") or ""), str(given.get("slower") or "0")
     if not re.fullmatch(r"[1-5]\d{0,2}|", status):
         raise InvalidArgument("status", status, "give a status as 404, or 4 for all from 400 to 499.")
@@ -36,7 +36,7 @@ def wanted_of(given: Mapping[str, Any]) -> Wanted:
 
 
 def watch(wanted: Wanted) -> int:
-    """The watcher's number, for `traced`. Raises `QuotaExceeded`."""
+    """Start a trace and return the watcher ID for `traced`. Raises `QuotaExceeded` if there are too many watchers."""
     now = datetime.now(UTC)
     if TraceWatcherRow.objects.filter(until__gt=now).count() >= WATCHERS_LIMIT:
         raise QuotaExceeded("The number of people who watch requests", WATCHERS_LIMIT)
@@ -47,7 +47,7 @@ def watch(wanted: Wanted) -> int:
 
 
 def traced(watcher: int, after: int) -> tuple[int, Sequence[Mapping[str, Any]], int]:
-    """What came after the row `after`: the last row's number, requests, and how many more there were."""
+    """Poll a trace after row `after`. Return the last row's ID, the requests, and the number of requests omitted."""
     now = datetime.now(UTC)
     if not TraceWatcherRow.objects.filter(pk=watcher).update(until=now + WATCHED_FOR):
         raise InvalidArgument("watcher", watcher, "it has ended; begin again.")
