@@ -1,11 +1,11 @@
-"""Hears what changed in the global database and makes the directory forget it.
+"""Listens for changes in the global database and invalidates the directory's caches.
 
-One LISTEN connection a process. While it is not known to be alive the directory trusts nothing for longer than a
-second, so a revoked right ends everywhere within that time whatever fails. Must not know what is cached.
+Each process has one LISTEN connection. While that connection is not known to be alive, the directory caches entries for
+at most one second, so a revoked permission still expires everywhere within that time.
 
-LISTEN needs a server session of its own. A PgBouncer that pools by transaction accepts it and passes no notice on, so
-it is tried out before it is believed. Behind one every right is looked up anew each second, or notices come by a way of
-their own (`listen_url`).
+LISTEN needs a dedicated server session. PgBouncer in transaction mode accepts the statement but delivers no
+notifications, so the connection is probed before use. Behind such a pooler, permissions are reloaded every second
+unless `listen_url` provides a direct connection.
 """
 
 from __future__ import annotations
@@ -28,34 +28,40 @@ from dataplane.tasks.changes import SNAPSHOT, Changes
 logger = logging.getLogger(__name__)
 
 PING_SECONDS = 1.0
-"""A connection that died without a word is noticed after this and `PING_TIMEOUT_SECONDS`."""
+"""The interval between pings. A dead connection is detected after this time plus `PING_TIMEOUT_SECONDS`."""
 LOCAL_PING_SECONDS = 5.0
-"""The same through a unix socket: nothing lies between, and the kernel says at once that the server is gone."""
+"""The interval between pings on a Unix socket. It is longer because the kernel reports a dead server immediately."""
 PING_TIMEOUT_SECONDS = 2.0
 CONNECT_TIMEOUT_SECONDS = 5.0
-"""For each of the servers that a URL names."""
+"""The connection timeout for each server in the database URL."""
 ALL_SERVERS_TIMEOUT_SECONDS = 30.0
 PROBE_CHANNEL = "anvil_probe"
 PROBE_TIMEOUT_SECONDS = 2.0
 FIRST_RETRY_SECONDS = 0.1
 LONGEST_RETRY_SECONDS = 5.0
 DEAF_RETRY_SECONDS = 60.0
-"""A pooler does not go away by itself; each try costs two connections."""
+"""The delay before retrying after a failed probe.
+
+A pooler is unlikely to disappear, and each attempt opens two connections.
+"""
 
 
 followers: Final[dict[str, Callable[[], None]]] = {}
-"""What else of this process wants to know of notices, by their kind."""
+"""Additional callbacks to run in this process when a notification arrives, by notification kind."""
 
 
 class _Connection(psycopg.AsyncConnection[TupleRow]):
-    """Sleeps until something arrives. psycopg's own wakes up ten times a second, which only threads need."""
+    """A connection that sleeps until data arrives.
+
+    By default psycopg wakes up ten times per second, which only threads need.
+    """
 
     async def wait(self, gen: Any, interval: float = 60.0, timeout: float | None = None) -> Any:
         return await super().wait(gen, interval, timeout)
 
 
 class Forgetful(Protocol):
-    """What must forget; `DjangoDirectory` is one."""
+    """A cache that the listener can invalidate, such as `DjangoDirectory`."""
 
     def forget(self, kind: str, key: str) -> None: ...
 
@@ -73,21 +79,27 @@ class _Deaf(ConnectionError):
 
 
 class InvalidationListener:
-    """Run `run()` as a task of the worker; cancel it to stop."""
+    """A listener that turns database notifications into cache invalidations.
+
+    Start `run()` as a task in the worker, and cancel the task to stop it.
+    """
 
     def __init__(
         self, database_url: str, forgetful: Forgetful, *, listen_url: str = "", ping_seconds: float | None = None
     ) -> None:
-        """`listen_url`: where the same database is reached without a pooler; by default where it always is.
-        `ping_seconds`: by default as the way to the server needs it."""
+        """Configure the listener without connecting.
+
+        `listen_url` is a URL of the same database that bypasses any pooler, and defaults to `database_url`. The default
+        for `ping_seconds` depends on whether the connection uses a Unix socket.
+        """
         self._database_url = database_url
         self._listen_url = listen_url or database_url
         self.trouble = ""
-        """Why changes are not heard, for an operator; "" where they are."""
+        """A message for operators that explains why notifications are not received, or "" if they are."""
         self._forgetful = forgetful
         self._ping_seconds = ping_seconds
         self.changes = Changes()
-        """Of the global database, as each ping finds them."""
+        """The change tracker of the global database, updated by each ping."""
         self._listening = asyncio.Event()
 
     @property
@@ -95,18 +107,18 @@ class InvalidationListener:
         return self._listening.is_set()
 
     async def listening(self) -> None:
-        """Returns once changes are heard."""
+        """Wait until the listener is receiving notifications."""
         await self._listening.wait()
 
     def hear(self, notice: str) -> None:
-        """Of a change, by whatever way: twice does no harm."""
+        """Handle a change notification from any source. Duplicates are harmless."""
         kind, _, key = notice.partition(":")
         self._forgetful.forget(kind, key)
         if kind in followers:
             followers[kind]()
 
     async def run(self) -> None:
-        """Listens until cancelled; reconnects by itself, waiting longer after each failure."""
+        """Listen until cancelled, reconnecting with exponential backoff."""
         retry_seconds = FIRST_RETRY_SECONDS
         while True:
             try:
@@ -158,7 +170,7 @@ class InvalidationListener:
             )
 
     async def _try_out(self, connection: psycopg.AsyncConnection) -> None:
-        """Sends a notice by the way that changes take. Raises `_Deaf` if it is not heard."""
+        """Send a probe notification the same way as real ones, and raise `_Deaf` if it does not arrive."""
         channel = sql.Identifier(PROBE_CHANNEL)
         async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
             async with await self._connect(self._database_url) as other:
@@ -190,7 +202,7 @@ class InvalidationListener:
 
 
 async def _share_sessions(one: psycopg.AsyncConnection, other: psycopg.AsyncConnection) -> bool:
-    """Whether a pooler lends both the same sessions in turn. It does not always show."""
+    """Return whether a pooler shares server sessions between the two connections. False negatives are possible."""
     of_one, of_other = [
         {await (await connection.execute("SELECT pg_backend_pid()")).fetchone() for _ in range(3)}
         for connection in (one, other)

@@ -1,9 +1,9 @@
-"""A bounded cache in front of a slow lookup: positive and negative answers, an age limit, one lookup a key at a time.
+"""A bounded cache for slow lookups, with negative caching, expiry and at most one lookup in flight per key.
 
-Belongs to one event loop: every method is called on it. Knows neither Django nor what it caches.
+All methods must be called on the same event loop.
 
-An answer that was read before a change and arrives after the notice of it is given to those who waited for it (they
-asked before the change was known) but not kept, and nobody who asks later joins that lookup.
+If a key is invalidated during its lookup, the callers already waiting still receive the result, because their requests
+preceded the invalidation. The result is not cached, and later callers start a new lookup.
 """
 
 from __future__ import annotations
@@ -28,7 +28,10 @@ class _Lookup(Generic[V]):
 
 
 class LookupCache(Generic[V]):
-    """`start(key)` begins a lookup and returns its future; None in it means: there is no such thing."""
+    """A read-through cache.
+
+    `start(key)` begins a lookup and returns a future, which resolves to None if the key does not exist.
+    """
 
     def __init__(
         self,
@@ -60,14 +63,17 @@ class LookupCache(Generic[V]):
         return len(self._found) + len(self._missing)
 
     def cached(self, key: str) -> V | None:
-        """What is known and fresh; None both where nothing is and where nothing exists."""
+        """Return the cached value, or None if the key is uncached, expired or known not to exist."""
         entry = self._found.get(key)
         if entry is None or self._clock() - entry[1] >= self._max_age_seconds:
             return None
         return entry[0]
 
     async def get(self, key: str) -> V | None:
-        """Raises `Overloaded` where too many different keys are being looked up, and what the lookup raises."""
+        """Return the value for the key, looking it up if necessary, or None if it does not exist.
+
+        Raises `Overloaded` if too many lookups are in flight. Errors from the lookup propagate.
+        """
         value = self.cached(key)
         if value is not None or self._is_known_missing(key):
             return value
@@ -85,8 +91,10 @@ class LookupCache(Generic[V]):
             lookup.outdated = True
 
     def drop_where(self, concerns: Callable[[V], bool]) -> None:
-        """Drops the values that `concerns` accepts, every negative answer, and what is being looked up: of those
-        nothing is known."""
+        """Invalidate the values that match `concerns`.
+
+        Negative entries and lookups in flight cannot be tested, so all of them are invalidated too.
+        """
         for key in [key for key, (value, _) in self._found.items() if concerns(value)]:
             del self._found[key]
         self._missing.clear()
@@ -98,7 +106,7 @@ class LookupCache(Generic[V]):
         self._outdate_lookups()
 
     def cap_age(self, seconds: float) -> None:
-        """Nothing older than this is fresh from now on, whatever the configured limits; infinity takes it back."""
+        """Limit the age of all entries to `seconds`, even if their TTL is longer. Infinity removes the limit."""
         self._age_cap_seconds = seconds
         self._max_age_seconds = min(self._ttl_seconds, seconds)
 

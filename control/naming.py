@@ -1,7 +1,8 @@
-"""What things may be called, and why not. Pure: decides on strings alone, knows no database.
+"""Validates the names of buckets, regions, tenants, apps and keys, and the actions and resources of grants.
 
-Bucket names follow AWS, "General purpose bucket naming rules" (Amazon S3 user guide), with its legacy rule that
-every label between dots starts and ends with a letter or digit, plus the names that Anvil's API port keeps.
+Bucket names follow "General purpose bucket naming rules" in the Amazon S3 user guide, including the legacy rule that
+each dot-separated label starts and ends with a letter or digit. The names of Anvil's own endpoints on the API port are
+also reserved.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from dataplane.access.grants import action_is_known
 from dataplane.errors import InvalidArgument, InvalidBucketName
 
 RESERVED_BUCKET_NAMES = frozenset({"ready", "health", "metrics"})
-"""Paths of the API port: path-style requests to buckets of these names would reach the health endpoints."""
+"""The names that are reserved because path-style requests for them would reach the health endpoints."""
 
 _RESERVED_PREFIXES = ("xn--", "sthree-", "amzn-s3-demo-")
 _RESERVED_SUFFIXES = ("-s3alias", "--ol-s3", ".mrap", "--x-s3", "--table-s3")
@@ -27,11 +28,13 @@ _KEY_NAME = re.compile(r"[A-Za-z][A-Za-z0-9/._-]{0,127}\Z")
 _KEY_ID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\Z", re.IGNORECASE)
 
 RESOURCE_LIMIT_CHARACTERS = 1_100
-"""A bucket name of 63, a slash and a key of 1,024."""
+"""The maximum length of a grant's resource, enough for a 63-character bucket name, a slash and a 1,024-character
+key.
+"""
 
 
 def validate_bucket_name(name: str) -> None:
-    """Raises `InvalidBucketName` with the first rule that `name` breaks."""
+    """Validate a bucket name, raising `InvalidBucketName` for the first rule that it breaks."""
 
     def refuse(reason: str) -> NoReturn:
         raise InvalidBucketName(name, reason)
@@ -59,7 +62,7 @@ def validate_bucket_name(name: str) -> None:
 
 
 def validate_region_name(name: str, *, argument: str = "region") -> None:
-    """Regions and cells: they appear in signatures, host names and metrics."""
+    """Validate a region or cell name. These names appear in signatures, host names and metrics."""
     if not _REGION_NAME.match(name):
         raise InvalidArgument(
             argument, name, "1 to 63 lower-case letters, digits and hyphens, no hyphen at either end."
@@ -67,7 +70,7 @@ def validate_region_name(name: str, *, argument: str = "region") -> None:
 
 
 def validate_name(name: str, *, argument: str) -> None:
-    """Tenants and apps. No slash: `tenant/app` names an app completely."""
+    """Validate a tenant or app name. Slashes are forbidden so that `tenant/app` is unambiguous."""
     if not _NAME.match(name):
         raise InvalidArgument(
             argument, name, "1 to 63 letters, digits, dots, hyphens and underscores, the first a letter or digit."
@@ -75,7 +78,7 @@ def validate_name(name: str, *, argument: str) -> None:
 
 
 def validate_key_name(name: str) -> None:
-    """Encryption keys. As aliases of AWS, so that `aws/s3` can be one."""
+    """Validate an encryption key name. As in AWS aliases, slashes are allowed, so `aws/s3` is valid."""
     if not _KEY_NAME.match(name) or is_key_id(name):
         raise InvalidArgument(
             "key name",
@@ -85,7 +88,7 @@ def validate_key_name(name: str) -> None:
 
 
 def is_key_id(reference: str) -> bool:
-    """Whether a key is called by its id, not by its name."""
+    """Return whether a key reference is an ID rather than a name."""
     return _KEY_ID.match(reference) is not None
 
 

@@ -1,4 +1,4 @@
-"""Threads for ORM code, which is synchronous: few, with a bounded queue, and with connections that come back."""
+"""Runs synchronous ORM code in small thread pools with bounded queues and connection recovery."""
 
 from __future__ import annotations
 
@@ -16,21 +16,24 @@ from dataplane.metadata.database.patient_connection import ServerSilent, is_lost
 R = TypeVar("R")
 
 WAITING_LIMIT = 512
-"""Queries waiting for a thread, of each kind; beyond it callers are told to slow down."""
+"""The maximum number of unfinished calls per pool. Further calls raise `Overloaded`."""
 
 
 class OrmThreads:
-    """A bounded thread pool for ORM code: connections go back where they came from after each call."""
+    """A bounded thread pool for ORM code that releases database connections after each call."""
 
     def __init__(self, name: str, threads: int, *, repeatable: bool) -> None:
-        """`repeatable`: what is called here changes nothing, and is tried once more on a new connection."""
+        """Create the pool.
+
+        Set `repeatable` if its calls are read-only, so that they are retried once after a lost connection.
+        """
         self._name = name
         self._repeatable = repeatable
         self._executor = ThreadPoolExecutor(threads, thread_name_prefix=name)
         self._unfinished = 0
 
     def submit(self, function: Callable[..., R], *arguments: object) -> asyncio.Future[R]:
-        """Raises `Overloaded` at once where too much is waiting."""
+        """Run a function in the pool and return its future. Raises `Overloaded` immediately if the queue is full."""
         if self._unfinished >= WAITING_LIMIT:
             raise Overloaded(f"The queue {self._name!r}")
         call = partial(_in_orm_thread, function, arguments, repeatable=self._repeatable)
@@ -66,7 +69,10 @@ def _in_orm_thread(function: Callable[..., R], arguments: tuple[object, ...], *,
 
 
 def replace_connections() -> None:
-    """Where one died the others did: else the next callers would find out one by one."""
+    """Replace all pooled database connections.
+
+    When one has died, the others usually have too, and would otherwise fail one caller at a time.
+    """
     for connection in connections.all():
         pool = getattr(connection, "pool", None)
         if pool is not None:

@@ -1,4 +1,4 @@
-"""A forgotten slash at the end of a path."""
+"""Redirects requests whose path lacks the trailing slash."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ class SameMethodRedirect(HttpResponsePermanentRedirect):
 
 
 class SlashMiddleware(CommonMiddleware):
-    """Django's answer to `POST /api/v1/tenants` is 301. Clients follow that with a GET: they get a list, and believe
-    that their tenant was made. 308 keeps method and body."""
+    """Middleware that appends a missing slash with a 308 redirect, which preserves the method and body.
+
+    Django responds to `POST /api/v1/tenants` with 301. Clients follow that with a GET, receive a list, and wrongly
+    conclude that the tenant was created.
+    """
 
     response_redirect_class = SameMethodRedirect

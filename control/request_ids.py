@@ -1,6 +1,6 @@
-"""Gives every request of the control listener an id: in its reply, its problems, its audit rows and its log lines.
+"""Assigns each control plane request an ID that appears in its response, errors, audit entries and log lines.
 
-A caller's own `X-Request-Id` is kept where it is harmless, so that a request can be followed through a proxy.
+A well-formed `X-Request-Id` from the client is reused, so that a request can be traced through a proxy.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ def request_id_of(request: HttpRequest) -> str:
 
 
 class RequestIdMiddleware:
-    """Works in a synchronous and in an asynchronous chain, so that it never adds a thread hop."""
+    """Middleware that assigns request IDs. It supports both sync and async chains, so it never adds a thread switch."""
 
     sync_capable = True
     async_capable = True

@@ -1,6 +1,6 @@
-"""Temporary credentials as the data plane asks for them: opened from their tokens, built on what stands behind them.
+"""Resolves session tokens to temporary credentials, based on the role or credential that they derive from.
 
-Belongs to one event loop. What was made is kept for as long as what it was made of: a changed role makes new ones.
+An instance belongs to one event loop. A resolved credential is cached until its parent principal changes.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from dataplane.errors import InvalidToken
 from dataplane.identity import PrincipalKind
 
 CAPACITY = 4_096
-"""Sessions kept a process: some 20 MB at the most."""
+"""The maximum number of sessions cached per process, which takes at most about 20 MB."""
 
 
 class _Kept:
@@ -34,7 +34,10 @@ class Sessions:
         role: Callable[[str], Awaitable[Principal | None]],
         console_user: Callable[[str], Awaitable[str | None]],
     ) -> None:
-        """`credential`, `role` and `console_user` look up by access key, id and stamp. All of them cache."""
+        """Create the resolver.
+
+        `credential`, `role` and `console_user` are cached lookups by access key, ID and stamp.
+        """
         self._console_user = console_user
         self._key_ring = key_ring
         self._credential = credential
@@ -42,7 +45,10 @@ class Sessions:
         self._kept: dict[str, _Kept] = {}
 
     async def find(self, access_key: str, token: str) -> Credential | None:
-        """None where the role, credential or console user behind it is gone. Raises `InvalidToken`."""
+        """Return the credential for a session token, or None if its role, parent credential or console user is gone.
+
+        Raises `InvalidToken`.
+        """
         kept = self._kept.get(token)
         if kept is None:
             kept = _Kept(open_claims(self._key_ring, token))

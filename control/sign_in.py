@@ -20,7 +20,10 @@ from django.http import HttpRequest
 WINDOW_SECONDS: Final = 60
 PER_ADDRESS: Final = 10
 PER_USER: Final = 30
-"""Higher than `PER_ADDRESS`, so that a single address cannot lock a user out."""
+"""The maximum number of failed attempts per user in the window.
+
+It exceeds `PER_ADDRESS`, so that a single address cannot lock a user out.
+"""
 
 
 class TooManyAttempts(Exception):

@@ -15,7 +15,7 @@ from control.sign_in import TooManyAttempts, sign_in_attempt
 
 class SignInForm(AuthenticationForm):  # type: ignore[misc]
     wait_seconds = 0
-    """Set if the attempt was refused without checking the password."""
+    """The time until the next attempt is allowed. It is set if the rate limit rejected this one."""
 
     def clean(self) -> Any:
         if self.errors:  # A field is missing, so no password is checked.

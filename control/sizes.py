@@ -1,4 +1,4 @@
-"""Sizes as people write them: 65536, 64KiB, 5GB. Pure."""
+"""Parses and formats human-readable sizes such as 65536, 64KiB and 5GB."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _FACTORS: Final = {
 
 
 def parse_size(text: str) -> int:
-    """In bytes. Raises ValueError with what is wrong, as the end of a sentence."""
+    """Parse a size into bytes. Raises ValueError with a message that reads as a sentence when appended to the input."""
     match = _SIZE.fullmatch(text.strip())
     if match is None:
         raise ValueError("is not a size: write bytes (65536) or a unit (64KiB, 1MiB)")
@@ -28,7 +28,7 @@ def parse_size(text: str) -> int:
 
 
 def spell_size(size: int) -> str:
-    """As `parse_size` takes it, in the largest unit that leaves no rest."""
+    """Format a size for `parse_size`, using the largest binary unit that divides it exactly."""
     for unit in ("TiB", "GiB", "MiB", "KiB"):
         factor = _FACTORS[unit.lower()]
         if size and size % factor == 0:
@@ -37,7 +37,7 @@ def spell_size(size: int) -> str:
 
 
 def in_units(size: int) -> str:
-    """As a person says it: 3.2 GiB."""
+    """Format an approximate size for display, such as 3.2 GiB."""
     value = float(size)
     for unit in ("bytes", "KiB", "MiB", "GiB", "TiB"):
         if value < 1024 or unit == "TiB":

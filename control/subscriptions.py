@@ -1,6 +1,7 @@
-"""The global database's side of what follows changes of objects: who asked for it, webhooks and remotes that get it.
+"""Looks up the buckets that subscribe to object changes, and the webhooks and remotes that receive them.
 
-For background work and rare requests: synchronous, in the caller's thread, from no cache. Must not know: the journal.
+The functions query the global database synchronously and without a cache. They are meant for background work and
+infrequent requests.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ def subscribed_buckets(bucket_ids: Collection[int]) -> list[SubscribedBucket]:
 
 
 def webhook_ids(tenant_ids: Iterable[int]) -> dict[int, dict[str, int]]:
-    """By tenant and name, those that are switched on."""
+    """Return the IDs of the enabled webhooks, by tenant ID and name."""
     found: dict[int, dict[str, int]] = defaultdict(dict)
     rows = Webhook.objects.filter(tenant_id__in=list(tenant_ids), enabled=True)
     for tenant_id, name, webhook_id in rows.values_list("tenant_id", "name", "pk"):
@@ -58,7 +59,7 @@ def open_remote(
 
 
 def open_webhook(webhook_id: int, key_ring: KeyRing) -> notify_webhook.Webhook | None:
-    """Return None for a deleted or disabled webhook. Raise `Postponed` if it is paused."""
+    """Return a webhook's URL and secret, or None if it is deleted or disabled. Raise `Postponed` if it is paused."""
     row = Webhook.objects.filter(pk=webhook_id, enabled=True).select_related("tenant").first()
     if row is None:
         return None
