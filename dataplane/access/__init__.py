@@ -1,1 +1,1 @@
-"""The single yes or no: may this principal do this to that?"""
+"""Authorization: decides whether a principal may perform an action on a resource."""

@@ -1,6 +1,6 @@
-"""Access control lists: what a bucket or an object itself says of who else may use it. Pure.
+"""Access control lists for buckets and objects. Tenants take the place of AWS accounts.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/acl-overview.html. Tenants are the accounts.
+Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/acl-overview.html.
 """
 
 from __future__ import annotations
@@ -15,18 +15,18 @@ from dataplane.contracts import Principal
 
 
 class Ownership(enum.StrEnum):
-    """Whose the objects of a bucket are. Stored; never rename."""
+    """A bucket's Object Ownership setting. The values are stored and must not be renamed."""
 
     ENFORCED = "BucketOwnerEnforced"
-    """All are the bucket owner's, and no ACL counts."""
+    """The bucket owner owns all objects, and ACLs are ignored."""
     PREFERRED = "BucketOwnerPreferred"
-    """As the next, but those that give the bucket's owner full control when they are written are his."""
+    """The bucket owner owns objects written with full control for the bucket owner. Others belong to their writer."""
     WRITER = "ObjectWriter"
-    """Each is its writer's. So it is in a bucket that says nothing."""
+    """Each object belongs to its writer. This is the default."""
 
 
 class Permission(enum.StrEnum):
-    """Stored; never rename."""
+    """An ACL permission. The values are stored and must not be renamed."""
 
     READ = "READ"
     WRITE = "WRITE"
@@ -36,10 +36,13 @@ class Permission(enum.StrEnum):
 
 
 class Group(enum.StrEnum):
-    """Grantees that are no tenants: none can be called so. Stored; never rename."""
+    """A predefined grantee group.
+
+    The values cannot collide with tenant names; they are stored and must not be renamed.
+    """
 
     ALL_USERS = "@AllUsers"
-    """Also those who do not sign."""
+    """All callers, including anonymous ones."""
     AUTHENTICATED_USERS = "@AuthenticatedUsers"
     """Every app of every tenant."""
     LOG_DELIVERY = "@LogDelivery"
@@ -55,7 +58,7 @@ class AclGrant:
 Acl = tuple[AclGrant, ...]
 
 MAX_GRANTS: Final = 100
-"""Of one ACL: S3's own limit."""
+"""The maximum number of grants in an ACL, as in S3."""
 _NOBODY: Final = "-"
 _PERMISSIONS: Final = frozenset(Permission)
 _PUBLIC: Final = frozenset((Group.ALL_USERS, Group.AUTHENTICATED_USERS))
@@ -78,12 +81,15 @@ CANNED_OF_BUCKETS: Final = frozenset((*CANNED_OF_OBJECTS, "log-delivery-write"))
 
 
 def private(owner: str) -> Acl:
-    """What is in force where nobody said anything."""
+    """Return the default ACL, which gives only the owner full control."""
     return (AclGrant(owner, Permission.FULL_CONTROL),)
 
 
 def canned(name: str, owner: str, bucket_owner: str) -> Acl:
-    """`name` is one of the two sets above. On a bucket, or for his own object, the bucket's owner gets nothing more."""
+    """Return the canned ACL for a name in `CANNED_OF_OBJECTS` or `CANNED_OF_BUCKETS`.
+
+    The bucket owner gets no additional grant on a resource that it already owns.
+    """
     groups = _LOG_DELIVERY_WRITE if name == "log-delivery-write" else _OF_GROUPS.get(name, ())
     more = _OF_BUCKET_OWNER.get(name)
     grants = [AclGrant(group, permission) for group, permission in groups]
@@ -94,7 +100,7 @@ def canned(name: str, owner: str, bucket_owner: str) -> Acl:
 
 
 def write_acl(acl: Acl, owner: str) -> str:
-    """The form that is stored; "" for one that says what is in force anyway."""
+    """Serialize an ACL for storage. The default private ACL is stored as an empty string."""
     if acl == private(owner):
         return ""
     return ",".join(f"{grant.permission} {grant.grantee}" for grant in acl) or _NOBODY
@@ -102,7 +108,7 @@ def write_acl(acl: Acl, owner: str) -> str:
 
 @lru_cache(maxsize=1024)
 def read_acl(text: str, owner: str) -> Acl:
-    """What `write_acl` wrote. A grant that only a newer version knows lets nobody in."""
+    """Parse the output of `write_acl`, ignoring grants with permissions known only to a newer release."""
     if not text:
         return private(owner)
     grants = (grant.partition(" ") for grant in text.split(",") if text != _NOBODY)
@@ -110,7 +116,7 @@ def read_acl(text: str, owner: str) -> Acl:
 
 
 def is_public(acl: Acl) -> bool:
-    """By S3's own rule: whoever has an account is everybody."""
+    """Return whether an ACL is public. As in S3, a grant to all authenticated users counts as public."""
     return any(grant.grantee in _PUBLIC for grant in acl)
 
 
@@ -120,18 +126,21 @@ def without_public(acl: Acl) -> Acl:
 
 
 class Reach(enum.IntEnum):
-    """How somebody is meant by an ACL, from the weaker to the stronger."""
+    """The way in which an ACL matches a caller, ordered from weaker to stronger."""
 
     TENANT = 1
-    """As one of a tenant: what the tenant may do, its apps may do that have a grant for it."""
+    """The ACL names the caller's tenant. The caller also needs permission from that tenant."""
     GROUP = 2
-    """As anybody: no grant is needed."""
+    """The ACL names a public group. The caller needs no permission of its own."""
 
 
 def reach(
     acl: Acl, principal: Principal | None, permission: Permission, *, ignore_public: bool = False
 ) -> Reach | None:
-    """`ignore_public`: as the bucket's public access block has it. None: the ACL does not let him."""
+    """Return how the ACL gives the principal a permission, or None if it does not.
+
+    `ignore_public` is the bucket's IgnorePublicAcls setting.
+    """
     found = None
     for grant in acl:
         if grant.permission not in (permission, Permission.FULL_CONTROL):
@@ -169,11 +178,11 @@ _ON_OBJECTS: Final[Mapping[str, Permission]] = {
 
 
 def bucket_permission(action: str) -> Permission | None:
-    """What of a bucket's ACL allows an action of policies; None: no ACL does."""
+    """Return the bucket ACL permission that allows a policy action, or None if there is none."""
     return _ON_BUCKETS.get(action)
 
 
 def object_permission(actions: Collection[str]) -> Permission | None:
-    """What of an object's ACL allows these actions together; None: none does."""
+    """Return the single object ACL permission that allows all of the actions, or None if there is none."""
     (permission, *others) = {_ON_OBJECTS.get(action) for action in actions} or {None}
     return None if others else permission

@@ -1,4 +1,4 @@
-"""The names of the rights that grants speak of. Pure."""
+"""The names of the actions that grants can allow."""
 
 from __future__ import annotations
 
@@ -49,10 +49,10 @@ MEANINGS: Final[Mapping[str, str]] = {
 ACTIONS = frozenset(MEANINGS)
 
 FAMILIES = frozenset(f"{action.partition(':')[0]}:*" for action in ACTIONS)
-"""`bucket:*`, `object:*`, `policy:*`: all actions of a family."""
+"""The wildcards that match all actions in a family, such as `bucket:*` and `object:*`."""
 
 EVERYTHING = "*"
-"""As an action: all of them. As a resource: all of a tenant's, and the resource of ListBuckets."""
+"""The wildcard for all actions or all of a tenant's resources. It is also the resource of ListBuckets."""
 
 CHOICES = ", ".join([*sorted(ACTIONS), *sorted(FAMILIES), EVERYTHING])
-"""All that a grant or a scope may name, for whoever named something else."""
+"""The valid actions for a grant or scope, formatted for error messages."""

@@ -1,16 +1,17 @@
-"""Every authorization decision of every API. Pure: the caller passes in everything that is needed.
+"""Makes the authorization decisions for all APIs, using only the data that the caller passes in.
 
-For buckets and objects:
+For buckets and objects, the first matching rule applies:
 
-    the bucket's policy or a policy of the caller denies  ->  no
-    in the caller's own tenant: a grant, a policy of the caller, or the bucket's policy allows  ->  yes
-    in another tenant: a grant or policy of the caller allows, and so does the bucket's policy or ACL  ->  yes
-    the bucket is open to everybody by its ACL or its switch for public reading  ->  yes
-    to read an object or its ACL: the object's own ACL allows  ->  yes
-    else  ->  no
+1. Deny if the bucket policy or one of the caller's policies denies the request.
+2. In the caller's own tenant, allow if a grant, one of the caller's policies or the bucket policy allows it.
+3. In another tenant, allow if both the caller's grants or policies and the bucket's policy or ACL allow it.
+4. Allow if the bucket is public through its ACL or its public read setting.
+5. For reading an object or its ACL, allow if the object's ACL allows it.
+6. Otherwise, deny.
 
-A session policy or permissions boundary limits all rights of the caller. An object that another tenant wrote belongs
-to that tenant: grants and policies of the bucket's owner disclose nothing of it. A relationship counts as a grant.
+A session policy or permissions boundary limits all of the caller's permissions. An object written by another tenant
+belongs to that tenant, and the bucket owner's grants and policies give no read access to it. A relationship counts as a
+grant.
 """
 
 from __future__ import annotations
@@ -32,7 +33,10 @@ from dataplane.identity import PrincipalKind, Standing
 
 
 class Reason(enum.Enum):
-    """Why, for logs and audit; never sent to the caller, who could learn from it."""
+    """The reason for a decision, for logs and auditing.
+
+    It is never sent to the client, to avoid leaking information.
+    """
 
     GRANTED = "a grant of the app"
     PUBLIC_READ = "the bucket is public"
@@ -53,7 +57,7 @@ class Reason(enum.Enum):
 
     @property
     def is_denial(self) -> bool:
-        """Whether it was refused by name, and not for want of a right."""
+        """Whether the request was blocked by a Deny, boundary or session policy, rather than lacking a permission."""
         return self in (Reason.POLICY_DENIES, Reason.IDENTITY_DENIES, Reason.CAPPED)
 
 
@@ -65,34 +69,34 @@ class Decision:
 
 @dataclass(frozen=True, slots=True)
 class Ruling:
-    """What the bucket's rules and the caller's policies say of a request."""
+    """The result of evaluating a request against the bucket's rules and the caller's policies."""
 
     effect: Effect | None = None
-    """Of the bucket's policy."""
+    """The effect of the bucket policy, or None if it does not apply."""
     closed: bool = False
-    """Whether the bucket's switch for public reading does not count."""
+    """Whether the public access block overrides the bucket's public read setting."""
     reach: Reach | None = None
-    """How the bucket's ACL lets the caller in, alone or with the policy."""
+    """The way in which the bucket ACL admits the caller, alone or combined with the policy."""
     ignores_public_acls: bool = False
     standing: Standing = Standing.SILENT
-    """Of the caller's own policies."""
+    """The result of the caller's identity policies."""
 
 
 @dataclass(frozen=True, slots=True)
 class ObjectAccess:
-    """What somebody wants of an object that was looked up."""
+    """A requested action on an object whose owner and ACL have been loaded."""
 
     action: str
     policy_action: str
-    """The same action as policies name it."""
+    """The name of the action in policies."""
     resource: str
     owner: str
-    """Name of the tenant that it belongs to."""
+    """The name of the tenant that owns the object."""
     acl: Acl
 
 
 SILENT: Final = Ruling()
-"""Where neither the bucket nor the caller has any."""
+"""The ruling used when the bucket has no rules and the caller has no policies."""
 
 _GRANTED = Decision(True, Reason.GRANTED)
 _PUBLIC_READ = Decision(True, Reason.PUBLIC_READ)
@@ -119,7 +123,11 @@ LOG_SERVICE: Final = "logging.s3.amazonaws.com"
 
 
 def consult(rules: BucketRules, question: Question, *, below: bool = False) -> Ruling:
-    """`below`: the request names its keys in its body; could it be allowed any? Each is decided on its own then."""
+    """Evaluate a request against the bucket's rules and the caller's policies.
+
+    Set `below` for a request that lists its keys in the body, to test whether any key could be allowed. Each key must
+    then be authorized separately.
+    """
     principal = question.principal
     if principal is None or principal.policies is None:
         return _of_bucket(rules, question, below=below)
@@ -155,7 +163,7 @@ def _policy_effect(rules: BucketRules, question: Question, *, below: bool) -> Ef
 
 
 def _acl_reach(rules: BucketRules, question: Question) -> tuple[Reach | None, list[str]]:
-    """How the bucket's ACL lets the caller do the actions it speaks of, and the other ones."""
+    """Return how the bucket ACL allows the actions that it covers, and the actions that it does not allow."""
     found: list[Reach] = []
     left: list[str] = []
     writes = "s3:PutObject" in question.actions and not question.own_tenant
@@ -175,7 +183,10 @@ def _acl_reach(rules: BucketRules, question: Question) -> tuple[Reach | None, li
 
 
 def _cannot_be_locked_out(question: Question) -> bool:
-    """Who holds all rights in the owner's tenant can always mend the policy, whatever it says: as the root of AWS."""
+    """Return whether a caller with full rights in the owning tenant is managing the policy itself.
+
+    As for the AWS root user, the policy cannot deny this.
+    """
     return (
         question.own_tenant
         and question.principal is not None
@@ -187,9 +198,9 @@ def _cannot_be_locked_out(question: Question) -> bool:
 def decide(
     principal: Principal | None, action: str, resource: str, bucket: BucketRecord | None, ruling: Ruling = SILENT
 ) -> Decision:
-    """May `principal` (None: anonymous) do `action` to `resource`: `*`, a bucket's name or `bucket/key`?
+    """Decide whether a principal (None if anonymous) may perform an action on `*`, a bucket name or `bucket/key`.
 
-    `bucket` is the bucket that `resource` lies in, None where there is none (yet): ListBuckets, CreateBucket.
+    `bucket` is the bucket that contains the resource, or None if there is none, as for ListBuckets and CreateBucket.
     """
     if ruling is not SILENT:
         if ruling.effect is Effect.DENY:
@@ -206,8 +217,10 @@ def decide(
 
 
 def decide_administration(principal: Principal, action: str, arn: str, values: Values) -> Decision:
-    """May `principal` do `action` (`iam:CreateUser`) to what `arn` names in its own tenant? The only grant that allows
-    it is `*` on `*`."""
+    """Decide whether a principal may perform an action such as `iam:CreateUser` on an ARN in its own tenant.
+
+    The only grant that allows this is `*` on `*`.
+    """
     return _decide_identity(Question(principal, True, (action,), arn, values), has_grant=_holds_everything(principal))
 
 
@@ -217,7 +230,7 @@ def is_unrestricted(principal: Principal) -> bool:
 
 
 def decide_relation(principal: Principal, action: str, object_type: str, values: Values) -> Decision:
-    """May `principal` do `action` (`relation:read`) to the relationships of `object_type` in its own tenant?
+    """Decide whether a principal may perform an action such as `relation:read` on its tenant's relationships.
 
     Grants name an object type. Policies name all of a tenant's relationships, because one call can span every type.
     """
@@ -244,7 +257,11 @@ def _standing(question: Question) -> Standing:
 
 
 def decide_resource(principal: Principal, action: str, arn: str, values: Values, policy: Policy | None) -> Decision:
-    """As `decide_administration`, for a resource with a policy of its own. That policy can allow, and its Deny wins."""
+    """Decide access to a resource that has its own policy.
+
+    The rules of `decide_administration` apply, but the resource policy can also allow the action, and its Deny takes
+    precedence.
+    """
     own = decide_administration(principal, action, arn, values)
     question = Question(principal, True, (action,), arn, values)
     effect = None if policy is None else policy.judge(question)
@@ -254,10 +271,11 @@ def decide_resource(principal: Principal, action: str, arn: str, values: Values,
 
 
 def decide_assumption(question: Question, trust: Policy | None) -> Decision:
-    """May the caller assume the role that `question` names? `trust` is None if there is no such role.
+    """Decide whether the caller may assume the role in `question`. `trust` is None if the role does not exist.
 
-    The trust policy must allow every action. That is enough for a web identity, and for a caller of the role's own
-    tenant whom it names by ARN. Anybody else also needs the first action, `sts:AssumeRole`, from its own tenant.
+    The trust policy must allow every action. That is sufficient for a web identity, and for a caller in the role's
+    tenant that the policy names by ARN. Other callers also need their own tenant to allow the first action,
+    `sts:AssumeRole`.
     """
     principal = question.principal
     assert principal is not None, "anonymous callers assume no role"
@@ -275,10 +293,10 @@ def decide_assumption(question: Question, trust: Policy | None) -> Decision:
 
 
 def decide_log_delivery(rules: BucketRules, resources: Sequence[str], values: Values, *, same_owner: bool) -> Decision:
-    """May the logging service write to a target bucket with these rules?
+    """Decide whether the logging service may write to a target bucket.
 
-    `resources` are the names by which a policy may refer to the log objects. A Deny of any of them wins. The ACL counts
-    only if the source bucket has the same owner.
+    `resources` are the names by which a policy may refer to the log objects. A Deny for any of them takes precedence.
+    The ACL applies only if the source bucket has the same owner.
     """
     policy = rules.policy
     questions = (Question(None, False, ("s3:PutObject",), resource, values, LOG_SERVICE) for resource in resources)
@@ -297,7 +315,10 @@ def _holds_everything(principal: Principal) -> bool:
 
 
 def decide_below(principal: Principal | None, action: str, bucket: BucketRecord, ruling: Ruling = SILENT) -> Decision:
-    """May `principal` do `action` to any key of `bucket` at all? For requests that name their keys in the body."""
+    """Decide whether a principal may perform an action on at least one key in a bucket.
+
+    This is the first check for requests that list their keys in the body.
+    """
     if principal is None:
         return _opened(action, bucket, ruling) or _ANONYMOUS
     own = _own_side(ruling, has_grant=_has_grant_below(principal, action, bucket))
@@ -307,7 +328,7 @@ def decide_below(principal: Principal | None, action: str, bucket: BucketRecord,
 def decide_object(
     principal: Principal | None, access: ObjectAccess, bucket: BucketRecord, ruling: Ruling = SILENT
 ) -> Decision:
-    """As `decide`, for one object that is known: whose it is, and whom its ACL lets in."""
+    """Decide access to a specific object, taking its owner and ACL into account in addition to `decide`."""
     decision = decide(principal, access.action, access.resource, bucket, ruling)
     denied = decision is _POLICY_DENIES or decision is _IDENTITY_DENIES
     if denied or (decision.allowed and access.owner == bucket.tenant_name):
@@ -338,7 +359,7 @@ def _is_withheld(principal: Principal | None, access: ObjectAccess, ruling: Ruli
 
 
 def _own_side(ruling: Ruling, *, has_grant: bool) -> Decision:
-    """What the caller's own grants and policies come to."""
+    """Return the decision of the caller's own grants and policies."""
     if ruling is SILENT:
         return _GRANTED if has_grant else _NO_GRANT
     if ruling.standing is Standing.CAPPED:
@@ -351,8 +372,10 @@ def _own_side(ruling: Ruling, *, has_grant: bool) -> Decision:
 def _both_sides(
     principal: Principal, action: str, bucket: BucketRecord | None, ruling: Ruling, own: Decision
 ) -> Decision:
-    """`own`: what the caller's own side says. In another tenant's bucket it counts for nothing alone, nor does the
-    bucket's policy: who is let in there must also be let out by his own tenant, as AWS has it."""
+    """Combine `own`, the decision of the caller's grants and policies, with the bucket's rules.
+
+    As in AWS, neither `own` nor the bucket policy alone is sufficient for cross-tenant access.
+    """
     if bucket is None or bucket.tenant_id == principal.tenant_id:
         return own if own.allowed else _opened(action, bucket, ruling) or own
     if ruling.reach is Reach.TENANT and own.allowed:
@@ -378,7 +401,7 @@ def _has_grant_below(principal: Principal, action: str, bucket: BucketRecord) ->
 
 
 def _opened(action: str, bucket: BucketRecord | None, ruling: Ruling) -> Decision | None:
-    """What the bucket lets people do who have no grant."""
+    """Return a decision if the bucket's public read setting, ACL or policy allows the action without a grant."""
     if bucket is not None and bucket.public_read and action == OBJECT_READ and not ruling.closed:
         return _PUBLIC_READ
     if ruling.reach is Reach.GROUP:

@@ -1,7 +1,7 @@
-"""The only table of work to which a rule of object access does not apply, with the reason for each row. It is pure.
+"""The complete table of internal work that is exempt from an object access rule, with a reason for each entry.
 
-Every other way to an object obeys every rule. One test crosses all ways with all rules and this table, and compares
-`modules` with the import contract for the engine's writes. The manual prints the table.
+All other access paths obey every rule. A test checks every path against every rule and this table, and compares
+`modules` with the import contract for engine writes. The manual includes the table.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Final
 
 
 class Rule(enum.StrEnum):
-    """The values are the names in the manual."""
+    """A rule that governs object access. The values are the names used in the manual."""
 
     DENY = "Deny"
     GRANTS = "grants and identity policies"
@@ -27,7 +27,7 @@ class Rule(enum.StrEnum):
 
 
 class Work(enum.StrEnum):
-    """The values are the names in the manual."""
+    """A kind of work that can be exempt from a rule. The values are the names used in the manual."""
 
     LOG_DELIVERY = "delivery of access logs"
     REPLICA_WRITES = "writing replicas in the region"

@@ -1,4 +1,4 @@
-"""What a grant covers. Pure; used by the decision, by token scopes and by the control plane's validation."""
+"""Matches grants against actions and resources, for authorization, token scopes and control plane validation."""
 
 from __future__ import annotations
 
@@ -7,21 +7,24 @@ from dataplane.contracts import Grant
 
 
 def covers_action(pattern: str, action: str) -> bool:
-    """`pattern` is an action, a family (`object:*`) or `*`."""
+    """Return whether a pattern (an action, a family such as `object:*`, or `*`) matches an action."""
     if pattern in (action, EVERYTHING):
         return True
     return pattern.endswith(":*") and action.startswith(pattern[:-1])
 
 
 def covers_resource(pattern: str, resource: str) -> bool:
-    """`pattern` is exact, or a prefix with a trailing `*`. Byte for byte: no other wildcard, no normalisation."""
+    """Return whether a pattern matches a resource exactly, or as a prefix with a trailing `*`.
+
+    There are no other wildcards and no normalization.
+    """
     if pattern == resource:
         return True
     return pattern.endswith("*") and resource.startswith(pattern[:-1])
 
 
 def reaches_below(pattern: str, prefix: str) -> bool:
-    """Whether `pattern` covers any resource that begins with `prefix`."""
+    """Return whether `pattern` covers any resource that starts with `prefix`."""
     if pattern.startswith(prefix):
         return True
     return pattern.endswith("*") and prefix.startswith(pattern[:-1])
@@ -32,12 +35,15 @@ def matches(grant: Grant, action: str, resource: str) -> bool:
 
 
 def action_is_known(pattern: str) -> bool:
-    """Whether a grant with this action can ever match: what the control plane asks before it stores one."""
+    """Return whether an action pattern can ever match. The control plane checks this before storing a grant."""
     return pattern == EVERYTHING or pattern in ACTIONS or pattern in FAMILIES
 
 
 def intersect(wanted: Grant, held: Grant) -> Grant | None:
-    """The grant that both allow, or None. Patterns are exact or prefixes, so one always contains the other or none."""
+    """Return the intersection of two grants, or None if it is empty.
+
+    Patterns are exact names or prefixes, so any two are either nested or disjoint.
+    """
     if covers_action(held.action, wanted.action):
         action = wanted.action
     elif covers_action(wanted.action, held.action):

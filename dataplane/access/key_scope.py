@@ -1,7 +1,7 @@
-"""Which keys of a bucket somebody may use at the most, before any object is looked at. Pure.
+"""Computes the key ranges in a bucket that a caller might access, without reading any objects.
 
-A search in a large bucket begins with these. Some objects have a say in who may use them, by their tags, ACL and owner,
-so each one is still judged by itself: `decide.py`.
+Searches in large buckets start from these ranges. An object's tags, ACL and owner can also affect access, so
+`decide.py` still authorizes each object.
 """
 
 from __future__ import annotations
@@ -24,7 +24,11 @@ def key_scope(
     question: Question | None,
     shared: Ranges = NO_KEYS,
 ) -> KeyScope:
-    """`question`: what policies are asked; None where there are none. `shared`: what relationships allow."""
+    """Return the keys on which the principal may be allowed the action.
+
+    `question` is the request for policy evaluation, or None if there are no policies. `shared` holds the ranges that
+    relationships allow.
+    """
     own = KeyScope(united([*scope_of_grants(principal, action, bucket.name), *shared]))
     if principal is not None and principal.policies is not None and question is not None:
         own = principal.policies.scope(question, bucket.name, own)

@@ -1,7 +1,7 @@
-"""A mandate records who ordered work that the node does later, such as replication. This module is pure.
+"""Mandates, which record the identity that requested deferred work such as replication.
 
-A mandate names an identity and holds no rights. The identity's grants and policies are looked up each time the work
-runs, so revoking them stops the work. Rotating an access key does not, because a mandate names the app or the role.
+A mandate holds no permissions. The identity's grants and policies are looked up each time the work runs, so revoking
+them stops the work. Rotating an access key does not, because a mandate names the app or role.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class Mandator(enum.StrEnum):
     APP = "app"
     ROLE = "role"
     ANONYMOUS = "anonymous"
-    """A caller without a credential, whom a public bucket policy allowed to order the work."""
+    """An anonymous caller that a public bucket policy allowed to request the work."""
     BUCKET_OWNER = "bucket-owner"
     """The tenant as a whole. It stands in for the author of work that was stored without a mandate."""
     UNKNOWN = "unknown"
@@ -44,11 +44,11 @@ class Mandate:
     tenant_name: str = ""
     kind: PrincipalKind = PrincipalKind.USER
     session: Session | None = None
-    """The temporary credential that gave the order. Its policies keep limiting the work after it has expired."""
+    """The session that requested the work. Its policies continue to limit the work after it expires."""
     address: str | None = None
-    """Where the order came from, for `aws:SourceIp`. None means that it is not known."""
+    """The address of the original request, for `aws:SourceIp`, or None if unknown."""
     secure: bool = False
-    """Whether the order came over TLS, for `aws:SecureTransport`."""
+    """Whether the original request used TLS, for `aws:SecureTransport`."""
 
 
 def mandate_of(principal: Principal | None, *, address: str | None, secure: bool) -> Mandate:
@@ -86,7 +86,7 @@ def owner_principal(mandate: Mandate, *, accountless: bool) -> Principal:
 
 
 def acting_principal(mandate: Mandate, identity: Principal) -> Principal:
-    """Return `identity`, the app or role as it is now, limited by the session that gave the order."""
+    """Return `identity`, the app or role in its current state, limited by the session that requested the work."""
     if mandate.session is None:
         return identity
     return replace(within_session(identity, mandate.session), kind=mandate.kind)

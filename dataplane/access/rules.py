@@ -1,4 +1,4 @@
-"""What a bucket itself says of who may do what: its policy, its ACL and its public access block. Pure values."""
+"""The access rules of a bucket: its policy, ACL and public access block."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from dataplane.access.policy.document import Policy
 
 @dataclass(frozen=True, slots=True)
 class PublicAccessBlock:
-    """S3's four switches against making a bucket public by mistake."""
+    """The four S3 settings that prevent a bucket from accidentally becoming public."""
 
     block_public_acls: bool = False
-    """No new ACL may be public."""
+    """Whether new public ACLs are rejected."""
     ignore_public_acls: bool = False
-    """Those there are do not count, nor does the bucket's switch for public reading."""
+    """Whether existing public ACL grants and the bucket's public read setting are ignored."""
     block_public_policy: bool = False
-    """No new policy may be public."""
+    """Whether new public policies are rejected."""
     restrict_public_buckets: bool = False
-    """A policy that is public lets in the owner's tenant only."""
+    """Whether a public policy allows access only to the owning tenant."""
 
 
 NO_BLOCK = PublicAccessBlock()
@@ -30,7 +30,7 @@ class BucketRules:
     policy: Policy | None = None
     block: PublicAccessBlock = NO_BLOCK
     acl: Acl = ()
-    """Empty where it lets in nobody but the owner, whom it is not asked about."""
+    """The bucket ACL. It is empty if it names only the owner, whose access does not depend on it."""
 
 
 NO_RULES = BucketRules()

@@ -1,6 +1,6 @@
-"""Temporary credentials: all that one says is sealed in its session token, so that any worker can read it. Pure.
+"""Encodes temporary credentials as encrypted, self-contained session tokens that any worker can read.
 
-Nothing is stored for them. They end with what they stand on: the role, or the lasting credential that asked for them.
+No server-side state is stored. A session ends when the role or long-term credential that it derives from does.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from dataplane.errors import EncryptionKeyMissing, InvalidToken, QuotaExceeded
 from dataplane.identity import PrincipalKind, Session
 
 MAX_TOKEN_CHARACTERS: Final = 6 * 1024
-"""It travels in a header of every request, and heads are bounded."""
+"""The maximum length of a token, which must fit within the size limit for request headers."""
 _MAX_PLAIN_BYTES: Final = 128 * 1024
 _CONTEXT: Final = "session-token"
 
@@ -30,19 +30,19 @@ class SessionClaims:
     access_key: str
     secret_key: str = field(repr=False)
     kind: PrincipalKind
-    """Of who uses it."""
+    """The kind of principal that uses the session."""
     behind: str
-    """What it stands on: a role's id, else an access key."""
+    """The parent of the session: a role ID for an assumed role, otherwise an access key."""
     session: Session
     policies: tuple[str, ...] | None = None
-    """Session policies, which together bound it; None: nothing does."""
+    """The session policies, which together limit its permissions, or None for no limit."""
     tags: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     console_user: str = ""
-    """The console user who made it, with the role and tenant of that time. It ends when any of these changes."""
+    """The issuing console user, with their role and tenant at the time. The session ends if any of these changes."""
 
 
 def seal_claims(key_ring: KeyRing, claims: SessionClaims) -> str:
-    """The token. Raises `QuotaExceeded` where policies and tags make it too long."""
+    """Encrypt claims into a session token. Raises `QuotaExceeded` if the policies and tags make it too long."""
     session = claims.session
     plain = json.dumps(
         {
@@ -70,7 +70,7 @@ def seal_claims(key_ring: KeyRing, claims: SessionClaims) -> str:
 
 
 def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
-    """Raises `InvalidToken`. It may have expired."""
+    """Decrypt a session token without checking its expiry. Raises `InvalidToken`."""
     if len(token) > MAX_TOKEN_CHARACTERS:
         raise InvalidToken(f"it has {len(token)} characters, at most {MAX_TOKEN_CHARACTERS} are allowed")
     try:
@@ -94,7 +94,7 @@ def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
 
 
 def session_credential(claims: SessionClaims, behind: Principal) -> Credential:
-    """`behind`: the role, or the app whose credential asked for it, as they are now."""
+    """Build a session's credential from its claims and `behind`, the current state of its parent role or app."""
     session = replace(claims.session, policies=claims.policies, tags=claims.tags)
     principal = replace(within_session(behind, session), access_key=claims.access_key, kind=claims.kind)
     return Credential(claims.access_key, claims.secret_key, principal)

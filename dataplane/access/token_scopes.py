@@ -1,7 +1,7 @@
-"""What the scopes of a bearer token leave of its app's policies. Pure.
+"""Restricts an app's policy-based permissions to the scopes of its bearer token.
 
-Grants are cut when the token is accepted. But an app may also be let in by its own policies or those of buckets, which
-a token with narrower scopes must not use: what its scopes do not cover is denied here, whoever else allows it.
+Grants are narrowed when the token is accepted, but identity and bucket policies can also allow requests. This module
+denies anything outside the token's scopes, regardless of what else allows it.
 """
 
 from __future__ import annotations
@@ -42,12 +42,12 @@ _NEEDED: Final[Mapping[str, str]] = {
     _LIST_BUCKET: actions.BUCKET_LIST,
     _LIST_BUCKETS: actions.BUCKET_LIST,
 }
-"""Actions of policies that the native API asks for -> those of scopes. Others are covered by `*` only."""
+"""The scope action required for each policy action that the native API uses. Only `*` covers the others."""
 
 
 @dataclass(frozen=True, slots=True)
 class ScopedPolicies:
-    """`Entitlements` of an app that calls with a token."""
+    """The `Entitlements` of an app that authenticates with a token."""
 
     scopes: tuple[Grant, ...]
     policies: Entitlements | None
@@ -89,5 +89,5 @@ class ScopedPolicies:
 
 
 def confined(principal: Principal, grants: tuple[Grant, ...]) -> Principal:
-    """`principal` as it may act with a token whose scopes come to `grants` now."""
+    """Return the principal restricted to `grants`, the effective scopes of its token."""
     return replace(principal, grants=grants, policies=ScopedPolicies(grants, principal.policies))

@@ -1,8 +1,7 @@
-"""Access tokens of the native API: what is in one, how scopes are cut to an app's grants. Pure: the caller brings
-the time, the id and the secret.
+"""Issues and verifies access tokens for the native API, and narrows their scopes to an app's grants.
 
-A token is a JWT, HS256. It carries the rights that were granted when it was made; whoever accepts one cuts them again
-to the grants the app has then (`cut_to_grants`), so that revoking a grant works at once.
+A token is an HS256 JWT that carries the permissions granted when it was issued. Code that accepts a token intersects
+them with the app's current grants (`cut_to_grants`), so that revocation takes effect immediately.
 """
 
 from __future__ import annotations
@@ -22,12 +21,12 @@ from dataplane.errors import AccessDenied, InvalidArgument, InvalidToken
 LIFETIME_SECONDS = 3600
 ALGORITHM = "HS256"
 SCOPE_SEPARATOR = "|"
-"""Not part of any action, so the first one in a scope ends the action; a resource may hold more of them."""
+"""The separator between a scope's action and resource. It can occur in resources but never in actions."""
 MAX_SCOPES = 256
 MAX_SCOPE_CHARACTERS = 1200
-"""An action, a bucket name and the longest key."""
+"""The maximum length of a scope, enough for an action, a bucket name and the longest key."""
 MAX_TOKEN_BYTES = 8 * 1024
-"""A token travels in a header of every call, and heads are bounded."""
+"""The maximum size of a token, which must fit within the size limit for request headers."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +39,10 @@ class AccessToken:
     scopes: tuple[Grant, ...]
     expires_epoch_seconds: int
     access_key: str = ""
-    """Of the credential that it was made for. Empty in tokens of nodes that no call accepted them at yet."""
+    """The access key that the token was issued for.
+
+    It is empty in tokens from older nodes, where no call accepted tokens yet.
+    """
 
 
 def write_scope(grant: Grant) -> str:
@@ -57,9 +59,10 @@ def parse_scope(scope: str) -> Grant:
 
 
 def granted_scopes(held: Sequence[Grant], wanted: Sequence[str]) -> tuple[Grant, ...]:
-    """What of `wanted` the grants `held` allow; nothing wanted, or `["*"]`, is all of them.
+    """Return the parts of the requested scopes that the held grants allow. An empty list or `["*"]` requests all
+    grants.
 
-    Raises `AccessDenied` where nothing is left, `InvalidArgument` for a scope that means nothing.
+    Raises `AccessDenied` if nothing remains, and `InvalidArgument` for an invalid scope.
     """
     if len(wanted) > MAX_SCOPES:
         raise InvalidArgument("scopes", len(wanted), f"at most {MAX_SCOPES} are allowed")
@@ -71,13 +74,13 @@ def granted_scopes(held: Sequence[Grant], wanted: Sequence[str]) -> tuple[Grant,
 
 
 def cut_to_grants(wanted: Sequence[Grant], held: Sequence[Grant]) -> tuple[Grant, ...]:
-    """Every right that a wanted and a held grant both give, each once."""
+    """Return the intersections of the wanted and the held grants, without duplicates."""
     both = (intersect(one, other) for one in wanted for other in held)
     return tuple(dict.fromkeys(grant for grant in both if grant is not None))
 
 
 def issue_token(secret: str, principal: Principal, scopes: Sequence[Grant], *, now: datetime, token_id: str) -> str:
-    """Raises `InvalidArgument` where the scopes make a token too large to send along."""
+    """Create a signed access token. Raises `InvalidArgument` if the scopes make it too large."""
     issued = int(now.timestamp())
     claims = {
         "sub": str(principal.app_id),
@@ -96,7 +99,10 @@ def issue_token(secret: str, principal: Principal, scopes: Sequence[Grant], *, n
 
 
 def verify_token(secret: str, token: str, *, now: datetime) -> AccessToken:
-    """Raises `InvalidToken`. Signature, expiry and shape; the app may be gone or have lost grants since."""
+    """Verify a token's signature, expiry and structure, and return its claims.
+
+    Raises `InvalidToken`. This does not check that the app and its grants still exist.
+    """
     if len(token) > MAX_TOKEN_BYTES:
         raise InvalidToken(f"it has {len(token)} bytes, at most {MAX_TOKEN_BYTES} are allowed")
     try:

@@ -1,1 +1,1 @@
-"""Bucket policies: the grammar of IAM as S3 takes it, and what a policy says of a request."""
+"""Parses and evaluates bucket and identity policies written in the IAM policy language."""

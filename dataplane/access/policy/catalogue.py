@@ -1,4 +1,4 @@
-"""The words of bucket policies: S3's actions with what they apply to, and the condition keys that are served. Pure.
+"""The S3 actions that policies can name, their resource types, and the supported condition keys.
 
 Sources: https://docs.aws.amazon.com/service-authorization/latest/reference/list_amazons3.html and
 https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_condition-keys.html.
@@ -14,7 +14,7 @@ PREFIX: Final = "s3:"
 
 
 class Target(enum.Enum):
-    """What an action is done to."""
+    """The type of resource that an action applies to."""
 
     BUCKET = "bucket"
     OBJECT = "object"
@@ -172,7 +172,7 @@ EVALUATED_KEYS: Final[Mapping[str, frozenset[str]]] = {
     "sts:SourceIdentity": _IAM_AND_STS,
     "sts:TransitiveTagKeys": _IAM_AND_STS,
 }
-"""Condition key -> the S3 actions whose requests can have it. The tag keys are followed by `/name`."""
+"""The S3 actions that can supply each condition key. In policies, tag keys are followed by `/name`."""
 
 ABSENT_KEYS: Final = (
     "aws:AssumedRoot", "aws:CalledVia", "aws:CalledViaFirst", "aws:CalledViaLast", "aws:ChatbotSourceArn",
@@ -185,12 +185,15 @@ ABSENT_KEYS: Final = (
     "s3:ExistingJobPriority", "s3:JobSuspendedCause", "s3:RequestJobOperation", "s3:RequestJobPriority",
     "sts:AWSServiceName", "sts:RequestContextProviders", "sts:TaskPolicyArn",
 )  # fmt: skip
-"""Keys about things that do not exist here, such as VPCs and organizations. As on AWS without them, they are absent."""
+"""The keys for features that Anvil lacks, such as VPCs and organizations.
+
+They are absent from every request, as they are on AWS when the feature is not used.
+"""
 
 KEYS_AS_WRITTEN: Final[Mapping[str, frozenset[str]]] = {**EVALUATED_KEYS, **dict.fromkeys(ABSENT_KEYS, _ALL)}
 
 CONDITION_KEYS: Final[Mapping[str, frozenset[str]]] = {key.lower(): found for key, found in KEYS_AS_WRITTEN.items()}
-"""The same by `normal_key`."""
+"""The actions for each known condition key, indexed by `normal_key`."""
 
 VARIABLES: Final = frozenset(
     (
@@ -212,17 +215,19 @@ VARIABLES: Final = frozenset(
         "s3:prefix",
     )
 )
-"""What `${...}` may name: keys with one value, which is known of every request that has it."""
+"""The keys allowed in `${...}` policy variables. Each is single-valued and always known if a request has it."""
 
 
 def normal_key(name: str) -> str:
-    """Names of keys are the same in any case, but tags are not: `s3:ExistingObjectTag/Team` keeps its `Team`."""
+    """Lowercase a condition key but preserve the case of its tag name, such as `Team` in
+    `s3:ExistingObjectTag/Team`.
+    """
     key, slash, tag = name.partition("/")
     return key.lower() + slash + tag
 
 
 def actions_with(key: str) -> frozenset[str] | None:
-    """The actions whose requests can have `key` (as `normal_key` writes it). None: there is no such key."""
+    """Return the actions that can supply a normalized condition key, or None if the key is unknown."""
     name, slash, tag = key.partition("/")
     if (name in WITH_TAG) != bool(slash and tag):
         return None

@@ -1,4 +1,4 @@
-"""`Condition`: every operator of IAM but BinaryEquals, which no key of S3 takes. Pure.
+"""Parses and evaluates policy conditions. All IAM operators are supported except BinaryEquals, which no S3 key uses.
 
 Source: https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_elements_condition_operators.html.
 """
@@ -36,9 +36,9 @@ class Quantifier(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Operator:
-    """`parse` makes of a value of the policy what `meets` compares a value of the request with.
+    """A condition operator. `parse` converts a policy value, and `meets` compares a request value with the result.
 
-    `parse` raises ValueError for a value that could never be met.
+    `parse` raises ValueError for a value that could never match.
     """
 
     parse: Callable[[str], Any]
@@ -48,14 +48,14 @@ class Operator:
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """One key of one operator. It holds where any of `wanted` is met."""
+    """One operator applied to one condition key. A request value matches if it matches any value in `wanted`."""
 
     operator_name: str
-    """Without quantifier and `IfExists`."""
+    """The operator's name without the set quantifier and the `IfExists` suffix."""
     key: str
     wanted: tuple[Any, ...]
     actions: frozenset[str]
-    """Those of S3 whose requests can have the key; for others it is missing."""
+    """The S3 actions that can supply the key. For other actions it is treated as missing."""
     quantifier: Quantifier | None = None
     if_exists: bool = False
     written_key: str = ""
@@ -65,7 +65,10 @@ class Condition:
         return action in self.actions or not self.key.startswith("s3:")
 
     def holds(self, values: Values, effect: Effect) -> bool:
-        """`effect` is that of the statement: what is in doubt counts against the caller, or for one judged before."""
+        """Return whether the condition holds for a request, in a statement with the given effect.
+
+        An unknown value counts against the caller, and one settled in another step counts in the caller's favor.
+        """
         found = values(self.key)
         if found is Doubt.SETTLED:
             return effect is Effect.ALLOW
@@ -82,7 +85,10 @@ class Condition:
 
 
 def parse_condition(operator_text: str, written_key: str, given: Any) -> Condition:
-    """Raises `MalformedPolicy`. Any key is accepted here; `key_support.py` finds those that cannot be evaluated."""
+    """Parse one condition, raising `MalformedPolicy` if it is invalid.
+
+    Any key is accepted here; `key_support.py` finds those that cannot be evaluated.
+    """
     key = normal_key(written_key)
     actions = actions_with(key) or frozenset()
     name, quantifier = operator_text, None
@@ -146,7 +152,7 @@ def _number(text: str) -> float:
 
 
 def _moment(text: str) -> float:
-    """ISO 8601, or seconds since 1970. A moment without a zone is in UTC."""
+    """Parse an ISO 8601 time or a Unix timestamp into Unix seconds. The time zone defaults to UTC."""
     if _NUMBER.fullmatch(text):
         return float(text)
     moment = datetime.fromisoformat(text)
@@ -201,7 +207,7 @@ def _within(wanted: IPv4Network | IPv6Network, value: str, _values: Values) -> b
 
 
 def _arn(text: str) -> tuple[Pattern, ...]:
-    """Its six pieces, each a pattern of its own: no `*` reaches over a colon, but in the last."""
+    """Split an ARN pattern into six component patterns, so that `*` can match a colon only in the last one."""
     pieces: list[str] = []
     place = 0
     while len(pieces) < _ARN_PIECES - 1:
@@ -241,4 +247,4 @@ OPERATORS: Final[dict[str, Operator]] = {
     "ArnNotLike": Operator(_arn, _arn_like, negated=True),
     NULL: Operator(_truth, _is_true),
 }
-"""By name. `Null` asks whether the key is missing, and compares no value."""
+"""The condition operators by name. `Null` tests whether the key is missing and compares no value."""

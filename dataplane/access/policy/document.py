@@ -1,4 +1,4 @@
-"""A policy that was read, and its answer: an explicit deny wins, then an allow, else it says nothing. Pure."""
+"""Evaluates parsed policies. An explicit Deny overrides an Allow, and a policy with neither has no effect."""
 
 from __future__ import annotations
 
@@ -21,21 +21,21 @@ def _no_values(_key: str) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """What somebody wants to do, in the words of policies."""
+    """A request expressed in the terms that policies use."""
 
     principal: Principal | None
-    """None: anonymous."""
+    """The caller, or None if anonymous."""
     own_tenant: bool
     """Whether the caller is an app of the tenant that owns the bucket."""
     actions: Sequence[str]
-    """All that the request needs: a PutObject with tags is `s3:PutObject` and `s3:PutObjectTagging`."""
+    """All actions that the request needs, such as `s3:PutObject` and `s3:PutObjectTagging` for a tagged upload."""
     resource: str
-    """A bucket's name, `bucket/key`, or the whole ARN of what is not S3's."""
+    """A bucket name, `bucket/key`, or the full ARN of a resource outside S3."""
     values: Values
     service: str = ""
-    """Where it is the store itself that asks, for a bucket's owner: the name that policies have for that."""
+    """The service principal's name, if Anvil itself makes the request on behalf of a bucket owner."""
     session_only: bool = False
-    """Whether an allow must mean the caller itself, not those who may assume the same role."""
+    """Whether an Allow must name the caller's session, and not just its role."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,9 +43,9 @@ class Statement:
     effect: Effect
     principals: Principals
     but_principals: bool
-    """Whether everybody is meant but `principals` (`NotPrincipal`); likewise for the next ones."""
+    """Whether `principals` is negated (`NotPrincipal`). `but_actions` and `but_resources` work the same way."""
     actions: tuple[Pattern, ...]
-    """In lower case: names of actions are the same in any."""
+    """The action patterns in lowercase, because action names are case-insensitive."""
     but_actions: bool
     resources: tuple[Pattern, ...]
     but_resources: bool
@@ -86,10 +86,10 @@ class Statement:
 class Policy:
     statements: tuple[Statement, ...]
     is_public: bool
-    """By S3's own rules: see `publicity.py`."""
+    """Whether S3 would consider the policy public. See `publicity.py`."""
 
     def judge(self, question: Question) -> Effect | None:
-        """DENY where any of the actions is denied, ALLOW where each is allowed. None: the policy does not say."""
+        """Return DENY if any action is denied, ALLOW if all are allowed, and None otherwise."""
         allowed = 0
         for action in question.actions:
             effects = {statement.effect for statement in self.statements if statement.applies(question, action)}
@@ -99,7 +99,9 @@ class Policy:
         return Effect.ALLOW if question.actions and allowed == len(question.actions) else None
 
     def judge_any(self, question: Question) -> Effect | None:
-        """ALLOW where the caller could be allowed these actions on some resource, under some conditions."""
+        """Return ALLOW if the caller could be allowed the actions on some resource under some conditions, or else
+        None.
+        """
         reachable = all(
             any(
                 statement.effect is Effect.ALLOW
@@ -112,15 +114,15 @@ class Policy:
         return Effect.ALLOW if reachable and question.actions else None
 
     def needs_existing_tags(self, actions: Sequence[str]) -> bool:
-        """Whether the object's tags must be known to judge these actions."""
+        """Return whether evaluating the actions requires the object's existing tags."""
         return not self._asked_of(EXISTING_TAG).isdisjoint(actions)
 
     def needs_request_tags(self, actions: Sequence[str]) -> bool:
-        """Whether the tags that the request brings must be known to judge these actions."""
+        """Return whether evaluating the actions requires the tags in the request."""
         return not self._asked_of(REQUEST_TAG, REQUEST_TAG_KEYS).isdisjoint(actions)
 
     def _asked_of(self, *keys: str) -> frozenset[str]:
-        """The actions that conditions on these keys are put on."""
+        """Return the actions that can supply those of the given condition keys that the policy uses."""
         return frozenset().union(
             *(
                 condition.actions
@@ -146,4 +148,4 @@ DENIES_ALL: Final = Policy(
     ),
     is_public=False,
 )
-"""To everybody, whatever it is."""
+"""A policy that denies every action to every caller."""

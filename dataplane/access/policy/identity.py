@@ -1,7 +1,9 @@
-"""Policies of identities (users, groups, roles, sessions) and of trust, in IAM's own words for what is wrong. Pure.
+"""Parses and evaluates identity and trust policies, with IAM's error messages.
 
-Unlike a bucket's policy they may speak of any service: what they say of others than S3, IAM and STS is kept and never
-asked. Sources: https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_grammar.html and
+Identity policies belong to users, groups, roles and sessions. Unlike bucket policies, they can refer to any service.
+Statements about services that Anvil does not provide are stored but have no effect.
+
+Sources: https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_grammar.html and
 .../reference_policies_evaluation-logic.html.
 """
 
@@ -33,21 +35,25 @@ _SID: Final = re.compile(r"[A-Za-z0-9]*")
 _ACTION: Final = re.compile(r"\*|[A-Za-z0-9-]+:[A-Za-z0-9*?_-]+")
 _RESOURCE: Final = re.compile(r"\*|arn:[^:]*:[^:]*:[^:]*:[^:]*:.+", re.DOTALL)
 _WITHOUT_RESOURCE: Final = ("admin:", "kms:")
-"""MinIO's statements about these actions have no resource. They have no effect here."""
+"""The prefixes of MinIO actions whose statements have no resource. They are accepted but have no effect."""
 _FIELDS: Final = frozenset(("Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"))
 _TRUST_FIELDS: Final = frozenset(("Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Condition"))
 
 
 @dataclass(frozen=True, slots=True)
 class IdentityPolicies:
-    """What an identity may do by its policies: all of its own together, each of the `limits` alone."""
+    """The policies of an identity: the union of its own policies, restricted by each of the `limits`."""
 
     own: Policy = NO_POLICY
     limits: tuple[Policy, ...] = ()
-    """A permissions boundary, a session policy: nothing is allowed that one of them does not allow."""
+    """The permissions boundary and session policy. Each of them must allow a request."""
 
     def standing(self, question: Question, /, *, below: bool = False) -> Standing:
-        """`below`: the request names its keys in its body; could any be allowed? Each is judged on its own then."""
+        """Evaluate a request against the identity's policies and limits.
+
+        Set `below` for a request that lists its keys in the body, to test whether any key could be allowed. Each key
+        must then be authorized separately.
+        """
         effects = [policy.judge_any(question) if below else policy.judge(question) for policy in self.limits]
         own = self.own.judge_any(question) if below else self.own.judge(question)
         if own is Effect.DENY or Effect.DENY in effects:
@@ -57,7 +63,7 @@ class IdentityPolicies:
         return Standing.ALLOWED if own is Effect.ALLOW else Standing.SILENT
 
     def scope(self, question: Question, bucket: str, granted: KeyScope, /) -> KeyScope:
-        """The keys that the identity may use by its policies or as `granted`."""
+        """Return the keys that the identity may access through its policies or `granted`, within its limits."""
         own = scope_of_policy(self.own, question, bucket)
         scope = own.allowed.joined(granted).doubting(own.denied)
         for policy in self.limits:
@@ -76,12 +82,15 @@ class IdentityPolicies:
 
 
 def united(policies: Iterable[Policy]) -> Policy:
-    """One policy that says what all of them say."""
+    """Return one policy that contains the statements of all the given policies."""
     return Policy(tuple(statement for policy in policies for statement in policy.statements), is_public=False)
 
 
 def parse_identity_policy(text: str, *, stored: bool = False) -> Policy:
-    """Raises `MalformedPolicy`, also for a condition key that cannot be evaluated unless the policy is `stored`."""
+    """Parse an identity policy.
+
+    Raises `MalformedPolicy` if it is invalid or, unless `stored` is set, uses a condition key that cannot be evaluated.
+    """
     statements = tuple(_identity_statement(item) for item in _statements(text, _FIELDS))
     if not stored:
         require_supported(statements)
@@ -89,9 +98,9 @@ def parse_identity_policy(text: str, *, stored: bool = False) -> Policy:
 
 
 def parse_service_policy(text: str, service: str, *, stored: bool = False) -> Policy:
-    """Of a resource of another service than S3 (`s3vectors`), which its own tenant's callers are judged by.
+    """Parse the resource policy of a non-S3 service such as `s3vectors`, which applies to callers in its own tenant.
 
-    Raises as `parse_identity_policy` does.
+    Raises the same errors as `parse_identity_policy`.
     """
     statements = []
     for item in _statements(text, _FIELDS | _TRUST_FIELDS):
@@ -114,7 +123,10 @@ def _principals(item: dict[str, Any]) -> dict[str, Any]:
 
 
 def parse_trust_policy(text: str, *, accountless: bool = False, stored: bool = False) -> Policy:
-    """Who may assume a role. `accountless`: as for `parse_policy`. Raises as `parse_identity_policy` does."""
+    """Parse a role's trust policy.
+
+    With `accountless`, principals may omit their account. Raises the same errors as `parse_identity_policy`.
+    """
     statements = tuple(_trust_statement(item) for item in _statements(text, _TRUST_FIELDS))
     if not accountless and any(statement.principals.accountless for statement in statements):
         raise MalformedPolicy("Invalid principal in policy")
@@ -125,7 +137,7 @@ def parse_trust_policy(text: str, *, accountless: bool = False, stored: bool = F
 
 @lru_cache(maxsize=1024)
 def read_stored(text: str) -> Policy:
-    """Of an identity, checked when it was stored. One that an older version cannot read denies everything."""
+    """Parse a stored identity policy. If this release cannot parse it, return a policy that denies everything."""
     try:
         return warned(parse_identity_policy(text, stored=True))
     except MalformedPolicy as error:
@@ -220,7 +232,10 @@ def _effect(item: dict[str, Any]) -> Effect:
 
 
 def _texts(item: dict[str, Any], name: str, what: str) -> tuple[list[str], bool]:
-    """The texts of `name` or `Not...`, and whether it is the latter. One of them must be there, not both."""
+    """Return the values of the element `name` or its `Not` form, and whether it is negated.
+
+    Exactly one of the two must be present.
+    """
     but = f"Not{name}" in item
     if but and name in item:
         raise MalformedPolicy(f"Policy statement cannot contain both {name} and Not{name}.")

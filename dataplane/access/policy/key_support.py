@@ -1,7 +1,7 @@
-"""Finds the condition keys of a policy that this store cannot evaluate. Pure.
+"""Finds the condition keys in a policy that Anvil cannot evaluate.
 
-Such a key has no value in any request, so a Deny that depends on it may silently never apply. A new policy with one is
-refused. A stored policy keeps its effect and is reported.
+Such a key has no value in any request, so a Deny that depends on it may silently never apply. A new policy that uses
+one is rejected. A stored policy remains in force and is reported.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _TAG_KEYS: Final = {
     "aws:resourcetag": _OBJECT_TAGS.format("s3:ExistingObjectTag/KEY"),
     "aws:tagkeys": _OBJECT_TAGS.format("s3:RequestObjectTagKeys"),
 }
-"""Evaluated for IAM and STS, but not for S3 and S3 Vectors."""
+"""The advice for tag keys that are evaluated for IAM and STS, but not for S3 and S3 Vectors."""
 _ADVICE: Final = {
     "aws:federatedprovider": "Sessions do not record their provider. Use aws:PrincipalArn with the role's ARN.",
     "aws:groups": "Attach the policy to the group instead.",

@@ -1,6 +1,7 @@
-"""From the text of a bucket policy to a `Policy`, or to S3's own words for what is wrong with it. Pure.
+"""Parses and validates bucket policies, with S3's error messages.
 
-What could not be decided for every request is refused here, never passed over when it counts.
+A policy that could not be evaluated for every request is rejected here rather than ignored at request time.
+
 Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/access-policy-language-overview.html.
 """
 
@@ -21,11 +22,11 @@ from dataplane.access.policy.publicity import is_public
 from dataplane.errors import MalformedPolicy
 
 MAX_POLICY_BYTES: Final = 20 * 1024
-"""Without white space between its words: S3's own limit."""
+"""The maximum size of a policy without insignificant whitespace, as in S3."""
 MAX_TEXT_BYTES: Final = 4 * MAX_POLICY_BYTES
-"""As it is sent: room for indentation."""
+"""The maximum size of a policy as submitted, which allows for indentation."""
 MAX_SINGLE_WILDCARDS: Final = 256
-"""`?` in a whole policy. Where they may stand has to be tried place by place, for every request."""
+"""The maximum number of `?` characters in a policy. Matching them requires trying each position on every request."""
 
 _VERSIONS: Final = ("2012-10-17", "2008-10-17")
 _WITH_VARIABLES: Final = "2012-10-17"
@@ -47,9 +48,9 @@ _BY_LOWER_CASE: Final = {name.lower(): frozenset((name,)) for name in ACTIONS}
 
 
 def parse_policy(text: str, bucket: str, *, accountless: bool = False) -> Policy:
-    """The policy of the bucket named `bucket`. Raises `MalformedPolicy`.
+    """Parse the policy of the named bucket, raising `MalformedPolicy` if it is invalid.
 
-    `accountless`: principals may be written without their account.
+    With `accountless`, principals may omit their account.
     """
     document = load_document(text)
     _check_fields(document, _POLICY_FIELDS)
@@ -77,7 +78,7 @@ def parse_policy(text: str, bucket: str, *, accountless: bool = False) -> Policy
 
 
 def load_document(text: str) -> dict[str, Any]:
-    """The JSON of any policy, within its bounds. Raises `MalformedPolicy`."""
+    """Decode the JSON of any kind of policy and enforce the size limits. Raises `MalformedPolicy`."""
     if not text.startswith("{"):
         raise MalformedPolicy("Policies must be valid JSON and the first byte must be '{'")
     if len(text.encode("utf-8", "surrogatepass")) > MAX_TEXT_BYTES:
@@ -98,7 +99,7 @@ def _too_large() -> NoReturn:
 
 
 def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    """JSON lets the last of two equal names win; of a policy nobody should have to know that."""
+    """Build a JSON object, rejecting duplicate keys instead of silently using the last value."""
     document = dict(pairs)
     if len(document) != len(pairs):
         names = [name for name, _ in pairs]
@@ -163,7 +164,10 @@ def _principals(item: dict[str, Any], effect: Effect) -> tuple[Principals, bool]
 
 
 def _one_of(item: dict[str, Any], name: str, wrong: str) -> tuple[list[str], bool]:
-    """The texts of `name` or `Not...`, and whether it is the latter. One of them must be there, not both."""
+    """Return the values of the element `name` or its `Not` form, and whether it is negated.
+
+    Exactly one of the two must be present.
+    """
     but = f"Not{name}" in item
     if but == (name in item):
         raise MalformedPolicy(
@@ -182,7 +186,7 @@ def _action(name: str) -> Pattern:
 
 @lru_cache(maxsize=1024)
 def _meant_by(name: str) -> frozenset[str]:
-    """The actions that a text in lower case stands for."""
+    """Return the actions that a lowercase action pattern matches."""
     if "*" not in name and "?" not in name:
         return _BY_LOWER_CASE.get(name, frozenset())
     action = _action(name)
@@ -196,7 +200,10 @@ def _resource(name: str) -> Pattern:
 
 
 def _targets(resources: Iterable[Pattern], bucket: str, *, all_but: bool) -> frozenset[Target]:
-    """What the resources can be: the bucket, objects in it. Those of other buckets have no place in its policy."""
+    """Return the resource types (bucket, object) that the patterns can match.
+
+    Patterns that match only other buckets are rejected.
+    """
     if all_but:
         return frozenset(Target)
     targets: set[Target] = set()

@@ -1,7 +1,7 @@
-"""Texts with wildcards and policy variables, as resources, actions and condition values are written. Pure.
+"""Matches the wildcard and variable patterns used in policy resources, actions and condition values.
 
-`*` is any number of characters, `?` is one. `${aws:username}` is the request's own value, `${aws:username, 'nobody'}`
-has one for requests without it, and `${*}`, `${?}`, `${$}` are the characters themselves.
+`*` matches any number of characters, and `?` matches one. `${aws:username}` is replaced by the request's value, and
+`${aws:username, 'nobody'}` adds a default. `${*}`, `${?}` and `${$}` stand for the literal characters.
 """
 
 from __future__ import annotations
@@ -17,16 +17,19 @@ from dataplane.errors import MalformedPolicy
 
 
 class Doubt(enum.Enum):
-    """What a request may say of a condition key instead of values."""
+    """A marker that a request returns for a condition key whose values are not available."""
 
     SETTLED = "decided in another step"
-    """The condition neither denies nor stops this step, such as a part of an upload that was judged when it began."""
+    """The key is checked in another step and does not block this one.
+
+    For example, an upload's parts rely on the check made when the upload started.
+    """
     UNKNOWN = "cannot be known"
-    """Then nothing is allowed because of it, and everything denied."""
+    """The value cannot be determined. The condition fails in Allow statements and holds in Deny statements."""
 
 
 Values = Callable[[str], tuple[str, ...] | Doubt | None]
-"""Condition key, as `normal_key` writes it -> what the request has for it; None: nothing."""
+"""A function that returns a request's values for a normalized condition key, or None if the key is absent."""
 
 
 class Wildcard(enum.Enum):
@@ -51,11 +54,11 @@ _VARIABLE: Final = re.compile(r"\s*([^\s,]+)\s*(?:,\s*'([^']*)'\s*)?")
 
 
 Piece = str | tuple[str, ...]
-"""What stands between two `*`: a text, or texts with exactly one character (`?`) between each two."""
+"""The part of a pattern between two `*`: a literal, or a tuple of literals that are separated by `?`."""
 
 
 class Pattern:
-    """`wildcards` and `variables` say whether they mean anything here, or are characters like others."""
+    """A compiled pattern. `wildcards` and `variables` select whether that syntax is interpreted or taken literally."""
 
     __slots__ = ("_pieces", "_text", "tokens")
 
@@ -63,22 +66,22 @@ class Pattern:
         self.tokens = _tokens(text, wildcards=wildcards, variables=variables)
         self._text = "".join(map(str, self.tokens)) if self.is_fixed else None
         self._pieces = _pieces(self.tokens)
-        """With `*` for variables: the most that could ever match."""
+        """The pattern with variables treated as `*`, which matches a superset of any resolved form."""
 
     @property
     def is_fixed(self) -> bool:
-        """Whether it is one text for every request."""
+        """Whether the pattern is a literal without wildcards or variables."""
         return all(isinstance(token, str) for token in self.tokens)
 
     def text(self, values: Values) -> str | None:
-        """For patterns without wildcards: what is wanted of this request. None where a variable has no value."""
+        """Resolve a pattern without wildcards for a request. Return None if a variable has no value."""
         if self._text is not None:
             return self._text
         resolved = _resolve(self.tokens, values)
         return None if resolved is None else "".join(map(str, resolved))
 
     def matches(self, text: str, values: Values) -> bool:
-        """Whether all of `text` is what is wanted. Where a variable has no value nothing is."""
+        """Return whether the pattern matches the whole text. It never matches if a variable has no value."""
         if self._text is not None:
             return text == self._text
         if not _match(self._pieces, text):
@@ -89,11 +92,13 @@ class Pattern:
         return resolved is not None and _match(_pieces(resolved), text)
 
     def could_match(self, text: str) -> bool:
-        """Whether `text` could be what is wanted, whatever the variables are."""
+        """Return whether the pattern could match the text for some values of its variables."""
         return _match(self._pieces, text)
 
     def reaches_below(self, prefix: str) -> bool:
-        """Whether any text that begins with `prefix` could be what is wanted, whatever the variables are."""
+        """Return whether the pattern could match any text that starts with `prefix`, for some values of its
+        variables.
+        """
         first = self._pieces[0]
         symbols = list(first) if isinstance(first, str) else list("\0".join(first))
         if len(self._pieces) == 1 and len(symbols) < len(prefix):
@@ -102,7 +107,7 @@ class Pattern:
         return all(symbol in ("\0", character) for symbol, character in zip(symbols, prefix, strict=False))
 
     def beginning(self, values: Values) -> tuple[str, tuple[str | Wildcard, ...]] | None:
-        """What every text that is wanted begins with, and what follows. None where a variable has no value."""
+        """Return the resolved pattern's literal prefix and remaining tokens, or None if a variable has no value."""
         resolved = _resolve(self.tokens, values)
         if resolved is None:
             return None
@@ -139,7 +144,7 @@ def _stands_at(piece: Piece, text: str, place: int) -> bool:
 
 
 def _find(piece: Piece, text: str, place: int) -> int:
-    """Where `piece` stands first, from `place` on; -1: nowhere."""
+    """Return the first position of `piece` at or after `place`, or -1 if there is none."""
     if isinstance(piece, str):
         return text.find(piece, place)
     while (place := text.find(piece[0], place)) >= 0:
@@ -150,7 +155,10 @@ def _find(piece: Piece, text: str, place: int) -> int:
 
 
 def _match(pieces: tuple[Piece, ...], text: str) -> bool:
-    """Each piece is taken where it comes first and never looked for again, so that no pattern takes long."""
+    """Return whether the pieces match the text.
+
+    Each takes its first occurrence without backtracking, so no pattern can be pathologically slow.
+    """
     first, last = pieces[0], pieces[-1]
     if len(pieces) == 1:
         return _length(first) == len(text) and _stands_at(first, text, 0)

@@ -1,4 +1,4 @@
-"""Who is meant by `Principal` and `NotPrincipal`. Tenants are the accounts, apps their users. Pure."""
+"""Parses and matches the `Principal` and `NotPrincipal` elements. Tenants act as accounts, and apps as their users."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ _TENANT: Final = re.compile(_NAME)
 _SERVICE: Final = re.compile(r"[a-z0-9][a-z0-9.-]{0,200}\.amazonaws\.com")
 
 ROOT_APP: Final = "root"
-"""An app of this name is what AWS calls the root user of an account. What it may do is said by its grants."""
+"""The name of the app that represents the AWS account root user. Its permissions still come from its grants."""
 
 
 def principal_arn(principal: Principal) -> str:
-    """The identity's. Who assumed a role has the role's."""
+    """Return the principal's ARN. For an assumed role, this is the role's ARN."""
     if principal.kind is PrincipalKind.USER and principal.app_name == ROOT_APP:
         return f"arn:aws:iam::{principal.account}:root"
     service = "sts" if principal.kind is PrincipalKind.FEDERATED else "iam"
@@ -37,19 +37,22 @@ def principal_arn(principal: Principal) -> str:
 
 
 def caller_arn(principal: Principal) -> str:
-    """As GetCallerIdentity has it: with the session, where a role was assumed."""
+    """Return the ARN that GetCallerIdentity reports, which includes the session name for an assumed role."""
     if principal.kind is PrincipalKind.ROLE:
         return f"arn:aws:sts::{_names(principal, principal.account)[0]}"
     return principal_arn(principal)
 
 
 def unique_id(prefix: str, number: int) -> str:
-    """AWS's ids: AIDA... of users, AROA... of roles, AGPA... of groups, ANPA... of policies. `number`: never reused."""
+    """Return an AWS-style unique ID for a number that is never reused.
+
+    The prefix is AIDA for users, AROA for roles, AGPA for groups and ANPA for policies.
+    """
     return prefix + b32encode(number.to_bytes(10, "big")).decode()
 
 
 def user_id(principal: Principal) -> str:
-    """`aws:userid`, and what GetCallerIdentity calls UserId."""
+    """Return the value of `aws:userid`, which GetCallerIdentity reports as UserId."""
     name = "" if principal.session is None else principal.session.name
     match principal.kind:
         case PrincipalKind.ROLE:
@@ -63,7 +66,7 @@ def user_id(principal: Principal) -> str:
 
 
 def _names(principal: Principal, account: str) -> tuple[str, ...]:
-    """`account:kind/name` for each ARN that means the caller, the session before the role."""
+    """Return `account:kind/name` for each ARN that identifies the caller, with the session before the role."""
     name = principal.app_name
     match principal.kind:
         case PrincipalKind.ROLE:
@@ -78,17 +81,20 @@ def _names(principal: Principal, account: str) -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Principals:
-    """`everyone` includes those who do not sign, but no service: those are the store's own work, and are named."""
+    """The principals of a statement.
+
+    `everyone` includes anonymous callers but not Anvil's internal services, which must be named explicitly.
+    """
 
     everyone: bool
     tenants: frozenset[str]
     named: frozenset[str]
-    """`account:kind/name`."""
+    """The individually named principals, as `account:kind/name`."""
     services: frozenset[str] = frozenset()
 
     @property
     def accountless(self) -> bool:
-        """Whether an ARN among them names no account."""
+        """Whether any of the ARNs omits its account."""
         return "" in self.tenants or any(name.startswith(":") for name in self.named)
 
     def include(self, principal: Principal | None) -> bool:
@@ -99,9 +105,9 @@ class Principals:
         )
 
     def name(self, principal: Principal | None, *, session_only: bool = False) -> bool:
-        """Whether the caller is meant as such, not only as one of a tenant.
+        """Return whether the caller matches directly, rather than only through its tenant.
 
-        `session_only`: nor as one of those who assumed the same role.
+        With `session_only`, matching through its role or the wildcard is not sufficient either.
         """
         if principal is None:
             return self.everyone
@@ -122,9 +128,9 @@ EVERYONE: Final = Principals(True, frozenset(), frozenset())
 
 
 def parse_principals(given: Any, *, federated: bool = False) -> Principals:
-    """`"*"` or `{"AWS": ...}`, with texts or lists of them; `federated`: OpenID Connect providers may be named.
+    """Parse a principal element: `"*"`, or a mapping such as `{"AWS": ...}` of strings or lists of strings.
 
-    Raises `MalformedPolicy`.
+    `federated` also allows OpenID Connect providers. Raises `MalformedPolicy`.
     """
     everyone = False
     tenants: set[str] = set()

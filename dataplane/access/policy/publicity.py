@@ -1,8 +1,8 @@
-"""Whether a policy makes a bucket public, by S3's rules. Pure.
+"""Determines whether a bucket policy is public according to S3's rules.
 
-Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/access-control-block-public-access.html, "The meaning of
-public": a statement that allows is not public where it names whom it allows, or asks for a fixed value of a key that
-says who or where the caller is.
+An Allow statement is not public if it names specific principals, or requires a fixed value for a key that identifies
+the caller or its location. Source: "The meaning of public" in
+https://docs.aws.amazon.com/AmazonS3/latest/userguide/access-control-block-public-access.html.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from dataplane.access.policy.patterns import Pattern
 
 _WIDEST_IPV4: Final = 8
 _WIDEST_IPV6: Final = 32
-"""Prefixes shorter than these are as good as everybody, S3 says."""
+"""The shortest network prefixes that S3 does not consider public."""
 _PRIVATE: Final = tuple(IPv4Network(text) for text in ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"))
 _IDENTITIES: Final = frozenset((
     "aws:userid", "aws:principalarn", "aws:principalaccount", "aws:principalorgid", "aws:sourcevpc", "aws:sourcevpce",

@@ -1,4 +1,4 @@
-"""Which keys of a bucket a policy may let somebody use, whatever the objects are. Pure."""
+"""Computes the key ranges in a bucket that a policy can allow, without reading any objects."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from dataplane.metadata.listings.key_ranges import ALL_KEYS, NO_KEYS, KeyRange, 
 
 @dataclass(frozen=True, slots=True)
 class KeyScope:
-    """What is in neither may not be used."""
+    """The key ranges that are definitely or possibly allowed. All other keys are not allowed."""
 
     sure: Ranges = NO_KEYS
-    """These may be used whatever their tags are."""
+    """The keys that are allowed regardless of their objects' tags."""
     perhaps: Ranges = NO_KEYS
 
     @property
@@ -25,35 +25,38 @@ class KeyScope:
         return united([*self.sure, *self.perhaps])
 
     def doubting(self, doubtful: Ranges) -> KeyScope:
-        """As it is where these may be refused."""
+        """Return the scope with the `doubtful` ranges demoted from definitely to possibly allowed."""
         return KeyScope(without(self.sure, doubtful), united([*self.perhaps, *common(self.sure, doubtful)]))
 
     def joined(self, other: KeyScope) -> KeyScope:
-        """What either lets somebody use."""
+        """Return the union of two scopes."""
         sure = united([*self.sure, *other.sure])
         return KeyScope(sure, without(united([*self.perhaps, *other.perhaps]), sure))
 
     def within(self, other: KeyScope) -> KeyScope:
-        """What both let somebody use."""
+        """Return the intersection of two scopes."""
         sure = common(self.sure, other.sure)
         return KeyScope(sure, without(common(self.possible, other.possible), sure))
 
 
 ANY_KEY = KeyScope(perhaps=ALL_KEYS)
-"""Where nobody knows."""
+"""The scope to use when nothing is known: every key is possibly allowed."""
 
 
 @dataclass(frozen=True, slots=True)
 class PolicyScope:
-    """What a policy says of the keys of a bucket."""
+    """The keys in a bucket that a policy allows and denies."""
 
     allowed: KeyScope
     denied: Ranges
-    """At the most."""
+    """An upper bound on the denied keys."""
 
 
 def scope_of_policy(policy: Policy, question: Question, bucket: str) -> PolicyScope:
-    """`question`: its resource does not count. Each of its actions must be allowed."""
+    """Return the keys on which a policy allows all, or may deny any, of the request's actions.
+
+    The resource in `question` is ignored.
+    """
     allowed = KeyScope(ALL_KEYS)
     denied: list[KeyRange] = []
     for action in question.actions:
@@ -73,7 +76,7 @@ def scope_of_policy(policy: Policy, question: Question, bucket: str) -> PolicySc
 
 
 def _conditions_hold(statement: Statement, question: Question, action: str) -> bool | None:
-    """None: it depends on the object. False also where the statement means another action or caller."""
+    """Return whether a statement's action, principal and conditions match, or None if that depends on the object."""
     if not (statement.means_action(action) and statement.means_principal(question)):
         return False
     depends = False
@@ -90,7 +93,7 @@ def _nothing(_key: str) -> None:
 
 
 def _keys_of(statement: Statement, question: Question, bucket: str) -> Iterator[tuple[KeyRange, bool]]:
-    """The keys of the bucket that a statement may mean, and whether it means all of them."""
+    """Yield each key range that a statement may cover, and whether it covers the whole range."""
     if statement.but_resources:
         yield ALL_KEYS[0], False
         return
@@ -107,5 +110,5 @@ def _keys_of(statement: Statement, question: Question, bucket: str) -> Iterator[
 
 
 def keys_below(stem: str, below: str) -> KeyRange:
-    """The keys whose resources begin with `stem`, which may end within the bucket's name."""
+    """Return the range of keys whose resource names start with `stem`, which may end inside the bucket name."""
     return KeyRange.below(stem[len(below) :])
