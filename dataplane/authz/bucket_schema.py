@@ -1,8 +1,8 @@
-"""Buckets, folders and objects in a tenant's schema of relationships: how they are named, what permissions allow. Pure.
+"""Maps buckets, folders, objects and callers to the types and IDs of a tenant's relationship schema.
 
     bucket:photos   folder:photos/2026   object:photos/2026/cat=2Ejpg   user:uploader   role:reader
 
-A permission on a bucket or folder covers all that is in it.
+A permission on a bucket or folder applies to everything in it.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ BUCKET: Final = "bucket"
 FOLDER: Final = "folder"
 OBJECT: Final = "object"
 LIST: Final = "list"
-"""The permission to see keys. On an object it shows that one in listings, and allows no others."""
+"""The permission to list keys. On an object, it makes only that object appear in listings."""
 PERMISSIONS: Final = ("read", "write", "delete", LIST)
 MAX_FOLDERS: Final = 20
-"""Folders above a key that are asked about, from the bucket downwards."""
+"""The maximum number of a key's parent folders that are checked, counting from the bucket."""
 
 _DEFINITION: Final = """\
 definition {} {{
@@ -41,19 +41,19 @@ definition group {
     relation member: user | role | group#member
 }
 """ + "".join(map(_DEFINITION.format, (BUCKET, FOLDER, OBJECT)))
-"""For tenants that have none of their own."""
+"""The built-in schema for tenants that have not defined their own."""
 
 _ESCAPED: Final = re.compile(rb"[^a-zA-Z0-9/_|+-]")
 _ESCAPE: Final = re.compile(rb"=([0-9A-F]{2})")
 
 
 def object_id(name: str) -> str:
-    """`name` as an id: each byte of UTF-8 that no id may have is written `=2E`, and so is `=`."""
+    """Encode a name as an object ID. Disallowed UTF-8 bytes, and `=` itself, are escaped in the form `=2E`."""
     return _ESCAPED.sub(lambda found: b"=%02X" % found[0][0], name.encode()).decode()
 
 
 def name_of(identity: str) -> str | None:
-    """What `object_id` was made of; None where it makes no such id."""
+    """Decode an ID produced by `object_id`, or return None if `object_id` could not have produced it."""
     try:
         name = _ESCAPE.sub(lambda found: bytes.fromhex(found[1].decode()), identity.encode()).decode()
     except UnicodeDecodeError:
@@ -62,19 +62,19 @@ def name_of(identity: str) -> str | None:
 
 
 def folders_and_keys(things: Iterable[Thing], start: str) -> tuple[set[str], set[str]]:
-    """Their names behind `start`, with which their ids begin. Folders end in a slash."""
+    """Return the folder names and object keys, without the ID prefix `start`. Folder names end with a slash."""
     named = [(thing.type, name) for thing in things if (name := name_of(thing.id[len(start) :])) is not None]
     return {f"{name}/" for kind, name in named if kind == FOLDER}, {name for kind, name in named if kind == OBJECT}
 
 
 def subject_of(principal: Principal) -> Subject:
-    """The app or the role whose rights count, whatever the session is called."""
+    """Return the relationship subject for the principal's app or role, ignoring any session name."""
     kind = "role" if principal.kind is PrincipalKind.ROLE else "user"
     return Subject(kind, object_id(principal.app_name))
 
 
 def things_above(bucket: str, key: str) -> list[Thing]:
-    """The bucket and the folders that the key, or whatever begins with it, lies in."""
+    """Return the bucket and the folders that contain a key or prefix."""
     found = [Thing(BUCKET, object_id(bucket))]
     end = key.find("/")
     while end >= 0 and len(found) <= MAX_FOLDERS:
@@ -84,7 +84,7 @@ def things_above(bucket: str, key: str) -> list[Thing]:
 
 
 def things_of(bucket: str, key: str) -> list[Thing]:
-    """Those above the key, and the object itself."""
+    """Return the bucket and the folders that contain a key, followed by the object itself."""
     thing = Thing(OBJECT, object_id(f"{bucket}/{key}"))
     return [*things_above(bucket, key), *([thing] if len(thing.id) <= MAX_ID_CHARACTERS else [])]
 

@@ -1,7 +1,7 @@
-"""Conditions of relationships, in the Common Expression Language (the extra `relations` brings its interpreter).
+"""Evaluates caveats, which are conditions on relationships written in the Common Expression Language (CEL).
 
-Parameters have the types that SpiceDB gives them. What a relationship says of one counts before what the caller says.
-Pure.
+The `relations` extra installs the interpreter. Parameter types follow SpiceDB. Values stored with a relationship take
+precedence over those supplied by the caller.
 """
 
 from __future__ import annotations
@@ -26,11 +26,13 @@ from dataplane.authz.schema import Caveat
 from dataplane.errors import InvalidArgument
 
 MAX_LOOPS: Final = 2
-"""`all`, `exists`, `filter`, `map` in one expression: each may go over all that the others yield."""
+"""The maximum number of `all`, `exists`, `filter` and `map` loops per expression, since nesting multiplies their
+cost.
+"""
 _DURATION = re.compile(r"[+-]?(?:\d+(?:\.\d+)?(?:ns|us|ms|s|m|h|d))+")
 _LOOPS: Final = frozenset(("all", "exists", "exists_one", "filter", "map"))
 _BUILT_IN: Final = frozenset((*evaluation.base_functions, "dyn", "has", "in_cidr", *_LOOPS))
-"""Functions, macros and names of types."""
+"""The names of the built-in functions, macros and types."""
 
 
 def check_caveat(caveat: Caveat) -> None:
@@ -64,7 +66,10 @@ def converted(caveat: Caveat, given: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def is_met(caveat: Caveat, written: Mapping[str, Any], said: Mapping[str, Any]) -> Answer:
-    """Raises `InvalidArgument` for a value of another type than the parameter's."""
+    """Evaluate a caveat with the stored values (`written`) and the caller's context (`said`).
+
+    Raises `InvalidArgument` if a value has the wrong type.
+    """
     values = converted(caveat, {**said, **written})
     absent = caveat.parameters.keys() - values.keys()
     try:
@@ -98,14 +103,14 @@ def _in_cidr(address: celtypes.Value, network: celtypes.Value) -> celtypes.BoolT
 
 
 def _duration(text: celtypes.Value) -> celtypes.DurationType:
-    """The interpreter's own takes for ever over some texts that are none."""
+    """Parse a duration, validating it first because the interpreter's parser hangs on some invalid input."""
     if not _DURATION.fullmatch(str(text)):
         raise ValueError(f"{str(text)[:80]!r} is no duration like 1h30m")
     return celtypes.DurationType(str(text))
 
 
 def _across_numbers(compare: Callable[[Any, Any], bool], own: Callable[..., Any]) -> Callable[..., Any]:
-    """The interpreter's `own` comparison takes no numbers of two types, and JSON has one type for all."""
+    """Extend the interpreter's comparison `own` to mixed numeric types, because JSON has only one number type."""
 
     def compared(left: Any, right: Any) -> Any:
         if type(left) is not type(right) and isinstance(left, _NUMBERS) and isinstance(right, _NUMBERS):

@@ -1,4 +1,4 @@
-"""What changed in the relationships of a tenant, in order, as those who watch them are told. Pure."""
+"""The types and text encoding of the ordered relationship changes delivered to watchers."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from dataplane.authz.relationship import parse_relationship
 from dataplane.errors import Conflict
 
 KEPT: Final = timedelta(days=1)
-"""How long changes are kept for those who come back; SpiceDB's default."""
+"""The time for which changes are retained so that watchers can resume. It matches SpiceDB's default."""
 
 _SIGNS: Final = {Change.DELETE: "-"}
 _THERE: Final = "+"
 
 
 class ChangesExpired(Conflict):
-    """Changes after a moment are missing."""
+    """Some changes after the requested position are no longer available."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(
@@ -38,30 +38,30 @@ class SnapshotNotKept(Conflict):
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """In the changes of one tenant: whoever knows its relationships as of then lacks only what follows."""
+    """A position in a tenant's change log. A client that is current as of this position needs only later changes."""
 
     epoch: str
-    """Of the database; after a restore or a failover it is another one."""
+    """The database epoch, which changes after a restore or failover."""
     number: int
-    """Of the last change."""
+    """The ID of the last change."""
     since: datetime
-    """Nothing that follows was made before, but for transactions that had begun."""
+    """The earliest time of any later change, except those from transactions that were already open."""
 
 
 @dataclass(frozen=True, slots=True)
 class RelationChange:
-    """All that one transaction changed, or a part of it, where that was much."""
+    """The changes made by one transaction, or a part of them if the transaction was large."""
 
     id: int
     created: datetime
     tenant_id: int
     updates: Sequence[Update]
-    """TOUCH for what there is now, DELETE for what is gone."""
+    """The updates: TOUCH for written relationships and DELETE for deleted ones."""
     of_schema: bool = False
 
     @property
     def bucket_id(self) -> int:
-        """What a `Feed` tells its watches apart by."""
+        """The tenant ID, under the name that `Feed` uses to route changes to watches."""
         return self.tenant_id
 
     @property
@@ -70,7 +70,7 @@ class RelationChange:
 
 
 def write_updates(updates: Iterable[Update]) -> str:
-    """One a line."""
+    """Serialize updates, one per line."""
     return "\n".join(f"{_SIGNS.get(update.change, _THERE)}{update.relationship}" for update in updates)
 
 

@@ -1,7 +1,7 @@
-"""Whether a permission follows from a schema and relationships. Pure.
+"""Evaluates whether a schema and a set of relationships give a subject a permission.
 
-The relationships are handed in as `Facts`. Where some that matter are not there yet, their objects are named (`wanted`)
-and the caller brings them and asks again.
+Relationships are passed in as `Facts`. If relevant ones have not been loaded, their objects are listed in `wanted`, and
+the caller loads them and repeats the check.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ from dataplane.authz.schema import (
 from dataplane.errors import OverLimit
 
 MAX_DEPTH: Final = 50
-"""Of objects and sets within each other, as in SpiceDB."""
+"""The maximum nesting depth of objects and sets, as in SpiceDB."""
 MAX_STEPS: Final = 100_000
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """`holds` None: it depends on what the caller did not say, `missing`."""
+    """The result of a check. `holds` is None if it depends on the context parameters listed in `missing`."""
 
     holds: bool | None
     missing: frozenset[str] = frozenset()
@@ -43,11 +43,11 @@ YES: Final = Answer(True)
 NO: Final = Answer(False)
 
 Conditions = Callable[[Relationship], Answer]
-"""Whether the caveat of a relationship is met."""
+"""A function that evaluates a relationship's caveat."""
 
 
 class Facts:
-    """Relationships by object. `complete`: there are no others that matter."""
+    """Loaded relationships, indexed by object and relation. `complete` means that all relevant ones are present."""
 
     def __init__(self, relationships: Iterable[Relationship] = (), *, complete: bool = False) -> None:
         self._found: dict[tuple[Thing, str], list[Relationship]] = {}
@@ -57,13 +57,13 @@ class Facts:
             self._found.setdefault((relationship.resource, relationship.relation), []).append(relationship)
 
     def add(self, things: Iterable[Thing], relationships: Iterable[Relationship]) -> None:
-        """All relationships of `things`."""
+        """Add relationships and mark `things` as fully loaded."""
         self._known.update(things)
         for relationship in relationships:
             self._found.setdefault((relationship.resource, relationship.relation), []).append(relationship)
 
     def of(self, thing: Thing, relation: str) -> Sequence[Relationship] | None:
-        """None: not known yet."""
+        """Return an object's relationships for a relation, or None if they have not been loaded."""
         if not self._complete and thing not in self._known:
             return None
         return self._found.get((thing, relation), ())
@@ -71,22 +71,22 @@ class Facts:
 
 @dataclass(slots=True)
 class Check:
-    """One question, or several about the same subject: what was found out for one helps the next."""
+    """An evaluator for one subject's permissions that reuses intermediate results across checks."""
 
     schema: Schema
     facts: Facts
     subject: Subject
     conditions: Conditions
     wanted: set[Thing] = field(default_factory=set)
-    """Objects whose relationships matter and are not in `facts`: no answer counts before they are."""
+    """The objects whose relationships are needed but missing from `facts`. Results are valid only if this is empty."""
     _memo: dict[tuple[Thing, str], Answer] = field(default_factory=dict)
     _open: dict[tuple[Thing, str], int] = field(default_factory=dict)
     _cut: float = math.inf
-    """The outermost question that an answer took for granted, as it was being asked already."""
+    """The depth of the outermost open check at which a cycle was cut. Deeper results are provisional and not cached."""
     _steps: int = 0
 
     def holds(self, thing: Thing, name: str) -> Answer:
-        """Does the subject have the relation or permission `name` on `thing`? Raises `OverLimit`."""
+        """Return whether the subject has the relation or permission `name` on `thing`. Raises `OverLimit`."""
         key = (thing, name)
         known = self._memo.get(key)
         if known is not None:
@@ -131,7 +131,7 @@ class Check:
         return found
 
     def _reaches(self, relationship: Relationship) -> Answer:
-        """Whether the relationship lets the subject in."""
+        """Return whether the relationship applies to the subject."""
         subject = relationship.subject
         if subject == self.subject:
             reached = YES
@@ -194,7 +194,7 @@ def all_of(answers: Iterable[Answer]) -> Answer:
 
 
 def each_of(answers: Iterable[Answer]) -> Answer:
-    """As `_all`, but of nothing nothing follows."""
+    """Combine results like `all_of`, but return NO if there are none."""
     found = list(answers)
     return all_of(found) if found else NO
 

@@ -1,6 +1,6 @@
-"""Who has a permission: all subjects of a kind at once, by sets instead of a check for each. Pure.
+"""Finds all subjects of a type that have a permission, using set operations instead of one check per subject.
 
-Follows the schema as `evaluate.py` does, with the same answers.
+The results agree with those of `evaluate.py`.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from dataplane.authz.schema import Arrow, Exclusion, Expression, Intersection, N
 from dataplane.errors import OverLimit
 
 MAX_WORK: Final = 2_000_000
-"""Subjects put into sets, each as often as it is in one: some seconds."""
+"""The maximum number of set insertions per lookup, which corresponds to a few seconds of work."""
 
 
 @dataclass(slots=True)
 class Members:
-    """An answer for each id that is spoken of, and one for all others."""
+    """A set of subjects, represented as a result for each known ID and a default result for all others."""
 
     known: dict[str, Answer] = field(default_factory=dict)
     others: Answer = NO
@@ -33,7 +33,7 @@ class Members:
 
 @dataclass(slots=True)
 class Search:
-    """For subjects of one type and relation."""
+    """A lookup of the subjects of one type and relation."""
 
     schema: Schema
     facts: Facts
@@ -43,11 +43,14 @@ class Search:
     _memo: dict[tuple[Thing, str], Members] = field(default_factory=dict)
     _open: dict[tuple[Thing, str], int] = field(default_factory=dict)
     _cut: float = math.inf
-    """As in `Check`."""
+    """The depth of the outermost open lookup at which a cycle was cut. See `Check`."""
     _work: int = 0
 
     def members(self, thing: Thing, name: str) -> Members:
-        """Not to be changed. Raises `OverLimit`."""
+        """Return the subjects that have `name` on `thing`.
+
+        The result is cached and must not be modified. Raises `OverLimit`.
+        """
         key = (thing, name)
         known = self._memo.get(key)
         if known is not None:
@@ -83,7 +86,7 @@ class Search:
         return found
 
     def _reached(self, relationship: Relationship) -> Members:
-        """Whom the relationship lets in."""
+        """Return the subjects that the relationship applies to."""
         subject = relationship.subject
         if subject.id == EVERYONE:
             found = Members(others=YES if (subject.type, ITSELF) == (self.type, self.relation) else NO)

@@ -1,5 +1,7 @@
-"""What callers can ask of relationships, as a protocol: `control/relations/adapter.py` implements it over the global
-database. Every answer is as of now, in whichever region it is asked for."""
+"""The protocols for reading, writing and checking relationships.
+
+`control/relations/adapter.py` implements them on the global database, so results are current in every region.
+"""
 
 from __future__ import annotations
 
@@ -17,17 +19,20 @@ from dataplane.metadata.journal.change_order import ChangePlace, Look
 
 class Relations(Protocol):
     async def read_schema(self, tenant_id: int) -> str:
-        """Empty where there is none."""
+        """Return the tenant's schema text, or an empty string if it has none."""
         ...
 
     async def write_schema(self, tenant_id: int, text: str, *, actor: str) -> Moment:
-        """Returns when it was. Raises `InvalidArgument`, `SchemaInUse`."""
+        """Replace the tenant's schema and return the change's position. Raises `InvalidArgument` or `SchemaInUse`."""
         ...
 
     async def write(
         self, tenant_id: int, updates: Sequence[Update], conditions: Sequence[Condition] = (), *, actor: str
     ) -> Moment:
-        """All or none; returns when it was. Raises `InvalidArgument`, `PreconditionFailed`, `RelationshipExists`."""
+        """Apply updates atomically and return the change's position.
+
+        Raises `InvalidArgument`, `PreconditionFailed` or `RelationshipExists`.
+        """
         ...
 
     async def delete(
@@ -40,8 +45,11 @@ class Relations(Protocol):
         partly: bool,
         actor: str,
     ) -> tuple[int, bool, Moment]:
-        """How many were deleted, whether these were all, and when it was. Without `partly` there must not be more than
-        `limit`."""
+        """Delete the relationships that match a filter.
+
+        Return their number, whether all matches were deleted, and the change's position. Unless `partly` is set, the
+        call fails if more than `limit` match.
+        """
         ...
 
     async def read(
@@ -49,23 +57,26 @@ class Relations(Protocol):
     ) -> list[Relationship]: ...
 
     async def check(self, tenant_id: int, questions: Sequence[Question]) -> list[Answer | DomainError]:
-        """An answer or an error for each question."""
+        """Return a result or an error for each permission check."""
         ...
 
     def resources(
         self, tenant_id: int, type_name: str, question: Question, *, after: str
     ) -> AsyncIterator[list[tuple[str, Answer]]]:
-        """Objects of the type on which the question's subject has the permission, by id, some at a time."""
+        """Yield pages of the objects of a type on which the subject has the permission, sorted by ID."""
         ...
 
     async def subjects(self, tenant_id: int, question: Question) -> list[FoundSubject]:
-        """Subjects of the type and relation of the question's subject that have the permission, by id."""
+        """Return the subjects that have the permission, sorted by ID.
+
+        The subject in `question` gives the type and relation to look for.
+        """
         ...
 
     async def expand(self, tenant_id: int, thing: Thing, name: str) -> Tree: ...
 
     async def latest(self, tenant_id: int) -> Moment:
-        """What is read after this may know of later changes, and lacks none of the earlier ones."""
+        """Return the current change log position. Subsequent reads include at least all changes up to it."""
         ...
 
     # Changes of all tenants, as a `Feed` reads them.
@@ -75,22 +86,27 @@ class Relations(Protocol):
     def changes(
         self, after: ChangePlace, last: int, bucket_ids: Sequence[int]
     ) -> AsyncIterator[tuple[int, list[RelationChange]]]:
-        """`bucket_ids`: tenants."""
+        """Yield batches of the changes after `after` up to `last`. `bucket_ids` holds tenant IDs."""
         ...
 
 
 class HeldPermissions(Protocol):
-    """What requests for buckets and objects ask. What the schema does not define nobody has, and what depends on more
-    than was written neither."""
+    """The permission checks used by bucket and object requests.
+
+    A permission is not held if the schema does not define it, or if it depends on caveat context that was not stored.
+    """
 
     async def held(
         self, tenant_id: int, subject: Subject, things: Sequence[Thing], names: Collection[str]
     ) -> list[frozenset[str]]:
-        """For each of the things, those of the permissions that the subject has on it. Raises `OverLimit`."""
+        """Return, for each object, those of `names` that the subject has on it. Raises `OverLimit`."""
         ...
 
     async def things_with(
         self, tenant_id: int, subject: Subject, name: str, *, types: Sequence[str], id_prefix: str, limit: int
     ) -> list[Thing]:
-        """Objects of the types on which the subject has the permission. Raises `OverLimit` where there are more."""
+        """Return the objects of the given types on which the subject has the permission.
+
+        Raises `OverLimit` if there are more than `limit`.
+        """
         ...

@@ -1,4 +1,4 @@
-"""What callers ask and are told about relationships, beside the relationships themselves. Pure."""
+"""The request, result and error types of the relationship API."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from dataplane.authz.relationship import Relationship, Subject, Thing
 from dataplane.errors import Conflict
 
 MAX_UPDATES: Final = 1_000
-"""Of one call; SpiceDB's default."""
+"""The maximum number of updates per call, matching SpiceDB's default."""
 
 
 class NotDefined(Conflict):
@@ -31,7 +31,7 @@ class SchemaInUse(Conflict):
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """Which relationships; what is None is not looked at."""
+    """A filter on relationships. Fields that are None match anything."""
 
     object_type: str | None = None
     object_id: str | None = None
@@ -62,7 +62,7 @@ class Filter:
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """What must be so for a change to be made."""
+    """A precondition for a write: a relationship that matches the filter must, or must not, exist."""
 
     filter: Filter
     exists: bool
@@ -70,9 +70,9 @@ class Condition:
 
 class Change(Enum):
     CREATE = "create"
-    """Refused where it is there already."""
+    """Create the relationship, failing if it already exists."""
     TOUCH = "touch"
-    """Created, or given this caveat and expiration."""
+    """Create the relationship, or update its caveat and expiration if it exists."""
     DELETE = "delete"
 
 
@@ -95,4 +95,4 @@ class FoundSubject:
     id: str
     answer: Answer
     excluded: Sequence[str] = ()
-    """Where `id` is everyone: all but these."""
+    """The IDs excluded from the result when `id` is the wildcard."""

@@ -1,4 +1,4 @@
-"""A relationship and its text: `document:plan#reader@group:ops#member`. Pure."""
+"""Relationship tuples and their text form, such as `document:plan#reader@group:ops#member`."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _TEXT = re.compile(
 
 @dataclass(frozen=True, slots=True, order=True)
 class Thing:
-    """An object that relations speak of: `document:plan`. It need not exist anywhere else."""
+    """An object in a relationship, such as `document:plan`. It does not have to exist anywhere else."""
 
     type: str
     id: str
@@ -47,7 +47,7 @@ class Thing:
 
 @dataclass(frozen=True, slots=True, order=True)
 class Subject:
-    """`user:ann`, the set `group:ops#member`, or everyone of a type: `user:*`."""
+    """The subject of a relationship: an object (`user:ann`), a set (`group:ops#member`) or a wildcard (`user:*`)."""
 
     type: str
     id: str
@@ -67,9 +67,9 @@ class Relationship:
     relation: str
     subject: Subject
     caveat: str = ""
-    """Name of the condition under which it holds; empty: it always does."""
+    """The name of the condition under which the relationship holds, or "" if it is unconditional."""
     context: Mapping[str, Any] = field(default_factory=dict, hash=False)
-    """What was known of the caveat's parameters when the relationship was written."""
+    """The caveat parameter values stored with the relationship."""
     expires: datetime | None = None
 
     def __str__(self) -> str:
@@ -81,7 +81,7 @@ class Relationship:
 
 
 def parse_relationship(text: str) -> Relationship:
-    """Raises `InvalidArgument` with what is wrong."""
+    """Parse the text form of a relationship. Raises `InvalidArgument` if it is malformed."""
     found = _TEXT.fullmatch(text.strip())
     if found is None:
         raise InvalidArgument("relationship", text[:200], _FORM)
@@ -100,7 +100,7 @@ def parse_relationship(text: str) -> Relationship:
 
 
 def check_names(relationship: Relationship) -> None:
-    """Raises `InvalidArgument` for names and ids that SpiceDB would not take either."""
+    """Validate a relationship's names and IDs by SpiceDB's rules, and its context size. Raises `InvalidArgument`."""
     resource, subject = relationship.resource, relationship.subject
     check_type(resource.type)
     check_type(subject.type)

@@ -1,4 +1,4 @@
-"""A schema of permissions: what `schema_text.py` reads and `evaluate.py` follows. Pure."""
+"""The parsed form of a relationship schema, produced by `schema_text.py` and used by `evaluate.py`."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from dataplane.authz.relationship import EVERYONE
 
 @dataclass(frozen=True, slots=True)
 class AllowedSubject:
-    """One of the kinds of subject that a relation takes."""
+    """A kind of subject that a relation accepts."""
 
     type: str
     relation: str = ITSELF
     everyone: bool = False
     caveat: str = ""
     expires: bool = False
-    """Whether an expiration may be given."""
+    """Whether relationships of this kind have an expiration time."""
 
     def __str__(self) -> str:
         text = self.type + (":" + EVERYONE if self.everyone else "" if self.relation == ITSELF else "#" + self.relation)
@@ -38,7 +38,7 @@ class Named:
 
 @dataclass(frozen=True, slots=True)
 class Arrow:
-    """`parent->view`: what holds on the objects that a relation names; on each of them where `every`."""
+    """An arrow such as `parent->view`, which holds if `name` holds on any related object, or on all with `every`."""
 
     relation: str
     name: str
@@ -63,7 +63,7 @@ class Exclusion:
 
 @dataclass(frozen=True, slots=True)
 class Nobody:
-    """`nil`"""
+    """The `nil` expression, which matches no subject."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,9 +85,9 @@ class Definition:
 class Caveat:
     name: str
     parameters: Mapping[str, str]
-    """Type by name: `int`, `list<string>`, ..."""
+    """The type of each parameter by name, such as `int` or `list<string>`."""
     expression: str
-    """In the Common Expression Language."""
+    """The condition, in the Common Expression Language."""
 
 
 @dataclass(frozen=True)
@@ -96,20 +96,20 @@ class Schema:
     caveats: Mapping[str, Caveat]
 
     def names(self, type_name: str, name: str) -> bool:
-        """Whether objects of the type have a relation or permission of the name."""
+        """Return whether the type defines a relation or permission with the given name."""
         definition = self.definitions.get(type_name)
         return definition is not None and (name in definition.relations or name in definition.permissions)
 
     @cached_property
     def relations(self) -> frozenset[tuple[str, str]]:
-        """Type and name of every relation."""
+        """The (type, name) pair of every relation."""
         return frozenset(
             (definition.name, relation) for definition in self.definitions.values() for relation in definition.relations
         )
 
     @cached_property
     def subject_sets(self) -> frozenset[tuple[str, str]]:
-        """Type and relation of every set that may be a subject, `group#member`."""
+        """The (type, relation) pair of every set that is allowed as a subject, such as `group#member`."""
         return frozenset(
             (allowed.type, allowed.relation)
             for definition in self.definitions.values()
@@ -120,12 +120,14 @@ class Schema:
 
     @cached_property
     def has_computed_sets(self) -> bool:
-        """Whether a set that may be a subject is a permission: who is in it cannot be read from relationships alone."""
+        """Whether any subject set is a permission, whose members must be computed rather than read from
+        relationships.
+        """
         return any(name in self.definitions[type_name].permissions for type_name, name in self.subject_sets)
 
     @cached_property
     def arrows(self) -> frozenset[tuple[str, str]]:
-        """Type and relation of every left side of an arrow."""
+        """The (type, relation) pair on the left side of every arrow."""
         return frozenset(
             (definition.name, part.relation)
             for definition in self.definitions.values()
@@ -139,7 +141,7 @@ EMPTY: Final = Schema({}, {})
 
 
 def parts_of(expression: Expression) -> Iterator[Expression]:
-    """The expression and all that it is made of."""
+    """Yield the expression and all of its subexpressions."""
     yield expression
     match expression:
         case Union(parts) | Intersection(parts):

@@ -1,4 +1,4 @@
-"""Whether a schema makes sense, and whether a relationship fits it. Pure."""
+"""Validates schemas, and validates relationships against a schema."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from dataplane.errors import InvalidArgument
 
 
 def check_schema(schema: Schema) -> None:
-    """Every name that is used must be defined. Raises `InvalidArgument`."""
+    """Raise `InvalidArgument` if the schema uses an undefined name or an invalid arrow."""
     for definition in schema.definitions.values():
         for relation, subjects in definition.relations.items():
             for allowed in subjects:
@@ -23,7 +23,7 @@ def check_schema(schema: Schema) -> None:
 
 
 def check_fits(schema: Schema, relationship: Relationship) -> None:
-    """Raises `InvalidArgument` where the schema has no place for it."""
+    """Raise `InvalidArgument` if the schema does not allow the relationship."""
     resource, subject = relationship.resource, relationship.subject
     definition = schema.definitions.get(resource.type)
     if definition is None:

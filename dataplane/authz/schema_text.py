@@ -1,7 +1,7 @@
-"""Reads a schema in SpiceDB's language. Pure. `schema_rules.py` then says whether it makes sense.
+"""Parses the SpiceDB schema language. `schema_rules.py` validates the result.
 
-`+` binds tightest, then `&`, then `-`, as in SpiceDB. `import` and `partial` are refused by name: they are for the tool
-that puts a schema together from files.
+As in SpiceDB, `+` binds tightest, then `&`, then `-`. `import` and `partial` are rejected with a specific error,
+because they belong to the tool that compiles a schema from several files.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from dataplane.errors import InvalidArgument
 
 MAX_SCHEMA_BYTES: Final = 256 * 1024
 MAX_DEPTH: Final = 50
-"""Of parentheses."""
+"""The maximum nesting depth of parentheses and parameter types."""
 MAX_CAVEAT_CHARACTERS: Final = 4096
 
 _TOKEN = re.compile(
@@ -43,7 +43,7 @@ _TOKEN = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 _NO_TEXT = re.compile("[\0\ud800-\udfff]")
-"""What no database keeps, in comments neither."""
+"""The characters that the database cannot store, which are rejected even in comments."""
 _FLAGS = frozenset(("expiration", "self", "typechecking"))
 
 
@@ -55,7 +55,7 @@ class _Token:
 
 
 def parse_schema(text: str) -> Schema:
-    """Raises `InvalidArgument` with the line and what was expected there."""
+    """Parse a schema. A syntax error raises `InvalidArgument` with the line number and what was expected."""
     if len(text.encode(errors="replace")) > MAX_SCHEMA_BYTES:
         raise InvalidArgument("schema", f"{len(text)} characters", f"at most {MAX_SCHEMA_BYTES} bytes are allowed")
     if found := _NO_TEXT.search(text):

@@ -1,4 +1,4 @@
-"""How a permission of an object comes about: its expression with the subjects that relations name. Pure."""
+"""Expands a permission into a tree of its expression, with the subjects of its relations as leaves."""
 
 from __future__ import annotations
 
@@ -38,7 +38,10 @@ Tree: TypeAlias = Branch | Leaf
 
 
 def expand(schema: Schema, facts: Facts, thing: Thing, name: str, *, depth: int = 0) -> Tree:
-    """Sets of other objects are named, not expanded: ask for theirs. Raises `OverLimit`."""
+    """Return the expansion tree of a relation or permission.
+
+    Subject sets are listed but not expanded. Raises `OverLimit`.
+    """
     if depth > MAX_DEPTH:
         raise OverLimit(f"The permission {name!r} of {thing} has more than {MAX_DEPTH} levels.")
     expression = schema.definitions[thing.type].permissions.get(name)
