@@ -1,1 +1,1 @@
-"""Encryption at rest: the server's key ring and the data keys of objects. Knows no files and no database."""
+"""Encryption at rest: the server's key ring and the data keys of objects."""

@@ -1,16 +1,12 @@
-"""Encryption of bodies: one random data key a body, wrapped by the key ring, AES-256-GCM per segment.
+"""Encrypts each object body with a random data key, wrapped by the key ring, using AES-256-GCM per segment.
 
-What binds what:
-
-- The data key is wrapped with the body's id as associated data (`INLINE_BINDING` for bodies kept in the
-  version row), so the key of one body cannot be put beside another.
-- Segment i is sealed with nonce i (96 bits, big endian; the key is used for this body alone, so no nonce
-  repeats) and with associated data `binding + b"\\x00"`, the last segment with `binding + b"\\x01"`. So a
-  segment moved to another place or another body, and a body cut short at a segment, do not open. The number
-  of segments itself is not needed to seal: a body whose length is unknown can be streamed.
-- A sealed segment is `TAG_BYTES` longer than the plain one.
-
-Must not know: segments' sizes, files, coding.
+- The data key is wrapped with the body's ID as associated data (`INLINE_BINDING` for bodies stored in the version row),
+  so it cannot be attached to another body.
+- Segment i uses nonce i (96 bits, big endian). The key is unique to the body, so nonces never repeat.
+- The associated data is `binding + b"\\x01"` for the last segment and `binding + b"\\x00"` for the others. Decryption
+  therefore fails for reordered or foreign segments, and for a body truncated at a segment boundary. The segment count
+  is not needed in advance, so a body of unknown length can be streamed.
+- An encrypted segment is `TAG_BYTES` longer than its plaintext.
 """
 
 from __future__ import annotations
@@ -27,11 +23,11 @@ from dataplane.crypto.object_keys import ObjectKeyRing
 __all__ = ["INLINE_BINDING", "TAG_BYTES", "Envelope", "SegmentCipher"]
 
 INLINE_BINDING = b"anvil/v1/inline"
-"""Inline bodies are bound to nothing but being one: a copy takes the sealed bytes as they are."""
+"""The associated data shared by all inline bodies, which lets a copy reuse the ciphertext."""
 
 
 class SegmentCipher:
-    """Seals and opens the segments of one body. Safe to use from any thread."""
+    """A thread-safe cipher that encrypts and decrypts the segments of one body."""
 
     __slots__ = ("_inner", "_key", "_last")
 
@@ -44,7 +40,7 @@ class SegmentCipher:
         return self._key.encrypt(index.to_bytes(NONCE_BYTES, "big"), plain, self._last if last else self._inner)
 
     def open(self, index: int, sealed: bytes | bytearray | memoryview, *, last: bool) -> bytes:
-        """The plain segment. Raises `BrokenSeal` where anything at all is not as it was sealed."""
+        """Decrypt a segment. Raises `BrokenSeal` if authentication fails."""
         try:
             return self._key.decrypt(index.to_bytes(NONCE_BYTES, "big"), sealed, self._last if last else self._inner)
         except InvalidTag:
@@ -54,7 +50,7 @@ class SegmentCipher:
 
 
 class Envelope:
-    """Makes and opens the encryption of bodies under a key ring."""
+    """A factory for body ciphers whose data keys are wrapped by a key ring."""
 
     def __init__(self, ring: KeyRing) -> None:
         self._ring = ring
@@ -65,11 +61,11 @@ class Envelope:
         return self._ring.wrap(data_key, binding), SegmentCipher(data_key, binding)
 
     def cipher(self, encryption: Encryption, binding: bytes) -> SegmentCipher:
-        """Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+        """Return the cipher for an existing body. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
         return SegmentCipher(self.data_key(encryption, binding), binding)
 
     def data_key(self, encryption: Encryption, binding: bytes) -> bytes:
-        """Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+        """Unwrap a body's data key. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
         return self._ring.unwrap(encryption, binding)
 
     def seal_inline(self, plain: bytes) -> InlineBody:
@@ -77,7 +73,7 @@ class Envelope:
         return InlineBody(cipher.seal(0, plain, last=True), encryption)
 
     def open_inline(self, body: InlineBody) -> bytes:
-        """The plain bytes of an inline body, sealed or not. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+        """Return an inline body's plaintext, decrypting it if needed. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
         if body.encryption is None:
             return body.data
         return self.cipher(body.encryption, INLINE_BINDING).open(0, body.data, last=True)

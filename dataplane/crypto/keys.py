@@ -1,12 +1,11 @@
-"""The server's key ring: seals small secrets at rest and wraps the data keys of objects.
+"""The server's key ring, which encrypts small secrets at rest and wraps the data keys of objects.
 
-Every ring key is 32 bytes and has an id that is stored beside what it sealed, so keys can be rotated: the
-current key seals, any known key opens. Two subkeys are derived from each ring key (HKDF-SHA256), one per
-purpose, so that a sealed secret can never be taken for a wrapped data key or the other way round. Both use
-AES-256-GCM with a random 96-bit nonce: one ring key may seal at most 2**32 things
-(`dataplane/jobs/key_uses.py` counts them).
+Each key is 32 bytes long and has an ID that is stored with the ciphertext. This allows rotation: the current key
+encrypts, and any known key can decrypt.
 
-Must not know: where keys come from (options do), what is sealed, any file or database.
+Separate subkeys for secrets and data keys are derived with HKDF-SHA256, so that one cannot be mistaken for the other.
+Both use AES-256-GCM with a random 96-bit nonce, which limits a ring key to 2**32 encryptions.
+`dataplane/jobs/key_uses.py` counts them.
 """
 
 from __future__ import annotations
@@ -32,14 +31,14 @@ _DATA_KEY_PURPOSE = b"anvil/v1/wrapped-data-key"
 
 
 class BrokenSeal(ValueError):
-    """Sealed bytes that do not open: altered, cut, sealed for another context or under another key."""
+    """Decryption failed because the data was altered or truncated, or the key or context is wrong."""
 
 
 class KeyRing:
-    """Immutable after construction; safe to use from any thread."""
+    """An immutable, thread-safe set of encryption keys, one of which is current."""
 
     def __init__(self, current_id: str, keys: Mapping[str, bytes]) -> None:
-        """`keys` maps key ids to 32 bytes each; `current_id` names the one that seals from now on."""
+        """Create a ring from a mapping of key IDs to 32-byte keys. `current_id` selects the key used to encrypt."""
         if current_id not in keys:
             raise ValueError(f"the current key id {current_id!r} is not among the key ids {sorted(keys)}")
         for key_id, key in keys.items():
@@ -63,25 +62,25 @@ class KeyRing:
         return frozenset(self._secret_keys)
 
     def seal(self, plain: bytes, context: str) -> tuple[str, bytes]:
-        """Seals `plain` under the current key: (key id, nonce + ciphertext + tag).
+        """Encrypt a secret with the current key, and return (key ID, nonce + ciphertext + tag).
 
-        `context` says what and whose it is, e.g. `credential:AKIA...`; it is authenticated and not stored,
-        so sealed bytes moved to another row do not open there.
+        `context` identifies the secret, for example `credential:AKIA...`. It is authenticated but not stored, so
+        ciphertext copied to another row cannot be decrypted there.
         """
         return self._current_id, _seal(self._secret_keys[self._current_id], plain, context.encode())
 
     def open(self, key_id: str, sealed: bytes, context: str) -> bytes:
-        """The plain bytes. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+        """Decrypt a secret. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
         return _open(_known(self._secret_keys, key_id), sealed, context.encode(), f"the secret {context!r}")
 
     def wrap(self, data_key: bytes, binding: bytes) -> Encryption:
-        """Wraps an object's data key under the current key; `binding` (say, the blob id) must be given to unwrap."""
+        """Wrap a data key with the current key. Unwrapping requires the same `binding`, such as the blob ID."""
         if len(data_key) != KEY_BYTES:
             raise ValueError(f"a data key has {KEY_BYTES} bytes, not {len(data_key)}")
         return Encryption(self._current_id, _seal(self._wrapping_keys[self._current_id], data_key, binding))
 
     def unwrap(self, encryption: Encryption, binding: bytes) -> bytes:
-        """The data key. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+        """Unwrap a data key. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
         key = _known(self._wrapping_keys, encryption.key_id)
         return _open(key, encryption.wrapped_key, binding, "a wrapped data key")
 

@@ -1,19 +1,17 @@
-"""Keys that objects have for themselves: a layer of encryption below the server's, for whoever holds the object's key.
+"""Per-object encryption for SSE-C and SSE-KMS, applied before the server's own encryption.
 
-An object that a customer's key (SSE-C) or a named key (SSE-KMS) protects has a random key of its own. It is kept beside
-the object, wrapped by the holder's key; the server's ring seals that once more, so that neither alone is enough, and a
-wrong key is told from a damaged row.
+Each protected object has a random key, stored with the object and wrapped by the holder's key: the customer's key or a
+named key. The server's ring encrypts it again, so neither key alone is sufficient, and a wrong key can be distinguished
+from a damaged row.
 
-What the object's key does:
+The object's key has two uses:
 
-- It encrypts the plain bytes (AES-256-CTR, a key derived for each blob from its id) before they are treated as any
-  other body: sealed, coded. The length stays, any range can be read, and all work on shards goes on as ever without the
-  object's key. Who alters bytes is found by the server's layer, which is authenticated.
-- It seals checksums, and makes ETags of MD5s: either would tell those who can guess the bytes. Such ETags are longer
-  than an MD5, so that no client and no proof compares them with one. The same bytes sent again get the same one, so
-  that it does not matter which of two tries of a part came last.
-
-Must not know: who brings keys, what is stored where.
+- It encrypts the plaintext with AES-256-CTR, using a key derived from each blob's ID. The result is then encrypted and
+  erasure coded like any other body. The length is unchanged, ranges can be read, and shard maintenance does not need
+  the object's key. The server's authenticated layer detects tampering.
+- It encrypts checksums and derives ETags from MD5s, since either could confirm a guess of the content. These ETags are
+  longer than an MD5, so clients and verification do not mistake them for one. They are deterministic, so it does not
+  matter which of two uploads of the same part finishes last.
 """
 
 from __future__ import annotations
@@ -45,16 +43,16 @@ Transform = Callable[[bytes | memoryview], bytes]
 
 
 class WrongHolderKey(ValueError):
-    """The holder's key does not open what it should: it is another one."""
+    """The customer's key or named key is not the one that wrapped the object's key."""
 
 
 def customer_ring(key: bytes) -> KeyRing:
-    """A customer's key as the holder of an object's key."""
+    """Return a key ring that contains only a customer's SSE-C key."""
     return KeyRing(_ONLY_KEY, {_ONLY_KEY: key})
 
 
 class ObjectKey:
-    """What the key of one object does. Safe to use from any thread."""
+    """A thread-safe cipher for one object's data, ETags and checksums."""
 
     __slots__ = ("_key", "_ring")
 
@@ -63,9 +61,9 @@ class ObjectKey:
         self._ring = KeyRing(_ONLY_KEY, {_ONLY_KEY: key})
 
     def transform(self, blob_id: UUID | None, offset: int = 0) -> Transform:
-        """Encrypts, or decrypts, the bytes of a blob from `offset` on: feed it piece by piece.
+        """Return a function that encrypts or decrypts consecutive chunks of a blob, starting at `offset`.
 
-        None is the inline body, of which an object has one at the most.
+        A `blob_id` of None denotes the inline body, of which an object has at most one.
         """
         salt = None if blob_id is None else blob_id.bytes
         key = HKDF(algorithm=SHA256(), length=KEY_BYTES, salt=salt, info=_BODY_PURPOSE).derive(self._key)
@@ -84,7 +82,7 @@ class ObjectKey:
         return replace(checksum, value=SEALED_VALUE + base64.b64encode(sealed).decode())
 
     def show(self, checksum: Checksum | None) -> Checksum | None:
-        """Raises `BrokenSeal`."""
+        """Decrypt a checksum if it is encrypted. Raises `BrokenSeal`."""
         if checksum is None or not checksum.sealed:
             return checksum
         sealed = base64.b64decode(checksum.value.removeprefix(SEALED_VALUE))
@@ -92,15 +90,16 @@ class ObjectKey:
 
 
 class ObjectKeyRing:
-    """Makes and opens the seals of objects; `ring` is the server's."""
+    """A helper that wraps and unwraps per-object keys. `ring` is the server's key ring."""
 
     def __init__(self, ring: KeyRing) -> None:
         self._ring = ring
 
     def seal(self, kind: SealKind, holder: KeyRing, place: str, *, context: str = "", key: bytes = b"") -> ObjectSeal:
-        """An opened seal over a new key, or over `key`, which an object has already (a copy that shares its bytes).
+        """Wrap a new object key, and return a seal that also contains the plaintext key.
 
-        `place` says whose it is: the seal does not open anywhere else.
+        Pass `key` to wrap an existing key instead, as for a copy that shares data. `place` identifies the object, and
+        the seal cannot be opened for any other.
         """
         object_key = key or os.urandom(KEY_BYTES)
         inner = holder.wrap(object_key, _binding(place, context))
@@ -110,7 +109,10 @@ class ObjectKeyRing:
         )
 
     def open(self, seal: ObjectSeal, holder: KeyRing, place: str) -> ObjectSeal:
-        """The seal with the object's key. Raises `WrongHolderKey`, `BrokenSeal`, `EncryptionKeyMissing`."""
+        """Return the seal with its object key unwrapped.
+
+        Raises `WrongHolderKey`, `BrokenSeal` or `EncryptionKeyMissing`.
+        """
         wrapped = self._ring.open(seal.server_key_id, seal.wrapped_key, _WRAPPED_OBJECT_KEY)
         try:
             key = holder.unwrap(Encryption(seal.holder_key_version, wrapped), _binding(place, seal.context))
