@@ -1,1 +1,1 @@
-"""Erasure coding: which profile, where each byte of a segment goes, and the codec. Knows no files."""
+"""Erasure coding: profile selection, stripe layout and the codec."""

@@ -1,15 +1,13 @@
-"""The codec: a segment into k + m fragments and back, over pyeclib's ISA-L Cauchy Reed-Solomon.
+"""Encodes a segment into k + m fragments and decodes it, using pyeclib's ISA-L Cauchy Reed-Solomon backend.
 
-pyeclib is wrapped because it is sharp: anything but `bytes` makes its decoder abort the process, and it does
-not notice a fragment with wrong bytes. So only `bytes` of the right length reach it here, and the caller has
-verified each fragment before.
+pyeclib's decoder aborts the process on anything but `bytes`, and it does not detect corrupt fragments. This wrapper
+passes it only `bytes` of the right length. Callers must verify each fragment first.
 
-pyeclib puts an 80-byte header before each fragment. It is a function of profile, index and segment length
-alone, so it is not stored: fragments here are bare, and a decode takes the headers from a coding of zeros of
-the same length. With all data fragments at hand nothing is decoded, they are joined.
+pyeclib prefixes each fragment with an 80-byte header that depends only on the profile, index and segment length. The
+header is not stored; decoding regenerates it by encoding zeros of the same length. If all data fragments are available,
+they are simply concatenated.
 
-A coding call holds the GIL for about 0.1 ms per MiB and runs inline on the event loop.
-Must not know: files, encryption.
+Coding holds the GIL for about 0.1 ms per MiB and runs directly on the event loop.
 """
 
 from __future__ import annotations
@@ -27,7 +25,7 @@ PYECLIB_HEADER_BYTES = 80
 
 MAX_CACHED_PROFILES = 32
 MAX_CACHED_HEADERS = 256
-"""One entry per profile and length of segment decoded: all whole segments share one."""
+"""The size of the header cache, which has one entry per profile and segment length. Full segments share one."""
 
 _SAMPLE = bytes(range(256)) * 8 * MAX_SHARDS
 
@@ -35,7 +33,7 @@ Fragment = bytes | bytearray | memoryview
 
 
 class Codec:
-    """Codes segments by one profile. Stateless but for its driver; get it by `codec_for`."""
+    """The encoder and decoder for one profile. Its only state is its driver. Obtain it with `codec_for`."""
 
     def __init__(self, profile: Profile) -> None:
         if profile.k < 1 or profile.m < 0 or profile.shards > MAX_SHARDS:
@@ -48,7 +46,7 @@ class Codec:
         self._parity = self._checked(parity_coder(profile))
 
     def _checked(self, parity: Parity | None) -> Parity | None:
-        """None where it does not make the very fragments that pyeclib makes."""
+        """Return `parity` if its output matches pyeclib's on a sample, otherwise None."""
         if parity is None:
             return None
         size = len(_SAMPLE) // self.profile.k
@@ -57,7 +55,7 @@ class Codec:
         return parity if parity(data, size) == made else None
 
     def encode(self, segment: bytes) -> list[memoryview]:
-        """k + m fragments of ceil(len / k) bytes each; the first k joined are the segment and padding."""
+        """Encode a segment into k + m fragments of ceil(len / k) bytes. The first k form the padded segment."""
         if type(segment) is not bytes:
             raise TypeError(f"a segment must be bytes, not {type(segment).__name__}")
         if not segment:
@@ -86,12 +84,12 @@ class Codec:
         return -(-segment_bytes // self.profile.k)
 
     def missing_data(self, indexes: Iterable[int]) -> bool:
-        """True where a data fragment is not among `indexes`, so that a decode is needed."""
+        """Return whether `indexes` lacks a data fragment, which makes decoding necessary."""
         present = set(indexes)
         return any(i not in present for i in range(self.profile.k))
 
     def decode(self, fragments: Mapping[int, Fragment], segment_bytes: int) -> bytes:
-        """The segment of `segment_bytes` from any k verified fragments, by index."""
+        """Decode a segment of length `segment_bytes` from any k verified fragments, keyed by index."""
         self._check(fragments, segment_bytes)
         k = self.profile.k
         if not self.missing_data(fragments):
@@ -106,7 +104,7 @@ class Codec:
         return decoded
 
     def reconstruct(self, fragments: Mapping[int, Fragment], segment_bytes: int, wanted: Sequence[int]) -> list[bytes]:
-        """The fragments of the indexes `wanted`, from any k verified ones."""
+        """Rebuild the fragments at the `wanted` indexes from any k verified fragments."""
         segment = self.decode(fragments, segment_bytes)
         coded = self.encode(segment)
         return [bytes(coded[i]) for i in wanted]
@@ -132,7 +130,7 @@ class Codec:
 
 @lru_cache(maxsize=MAX_CACHED_PROFILES)
 def codec_for(profile: Profile) -> Codec:
-    """The codec of `profile`; a driver is made once per profile and process."""
+    """Return the codec for a profile, cached per process."""
     return Codec(profile)
 
 

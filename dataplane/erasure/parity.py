@@ -1,9 +1,8 @@
-"""Parity fragments made by ISA-L itself, the library below pyeclib, without pyeclib's copies.
+"""Computes parity fragments by calling ISA-L directly, avoiding pyeclib's copies.
 
-pyeclib copies a segment twice and returns each fragment behind a header. Here ISA-L reads the data fragments where they
-are and writes the parity into one buffer, which takes a quarter of the time. The bytes are the same: each coder is
-compared with pyeclib before its first use, and where the library is not found or they differ, pyeclib goes on.
-Must not know: pyeclib's headers, what a segment is.
+pyeclib copies a segment twice and adds a header to each fragment. Here ISA-L reads the data in place and writes the
+parity to one buffer, which takes a quarter of the time. Each encoder is compared with pyeclib before first use. If
+ISA-L is missing or the outputs differ, pyeclib is used instead.
 """
 
 from __future__ import annotations
@@ -19,14 +18,14 @@ import pyeclib
 from dataplane.contracts import Profile
 
 Parity = Callable[[bytes, int], bytearray]
-"""From the data fragments one after the other, and the size of each, to the parity fragments."""
+"""A function that computes the parity fragments from the concatenated data fragments and the fragment size."""
 
 _TABLE_BYTES = 32
-"""ISA-L's, for each coefficient."""
+"""The size of ISA-L's lookup table for each coefficient."""
 
 
 def parity_coder(profile: Profile) -> Parity | None:
-    """None where there is no ISA-L."""
+    """Return a parity encoder for the profile, or None if ISA-L is unavailable or the profile has no parity."""
     library = _library()
     if library is None or not profile.m:
         return None
@@ -74,7 +73,7 @@ def _library() -> ctypes.CDLL | None:
 
 
 def _names() -> Iterator[str]:
-    """That of pyeclib's wheel first: it is loaded already."""
+    """Yield candidate ISA-L libraries, starting with the one in pyeclib's wheel, which is already loaded."""
     yield from map(str, sorted(Path(pyeclib.__file__).parent.parent.glob("pyeclib.libs/libisal*")))
     if found := ctypes.util.find_library("isal"):
         yield found

@@ -1,7 +1,7 @@
-"""Which erasure profile a new blob gets: the ladder by number of independent stores. Pure.
+"""Selects the erasure coding profile for a new blob from a ladder of defaults.
 
-The ladder and its rules are those of the cluster design: the more stores stand in distinct failure domains,
-the better the profile; never without a spare while two domains live; never below the region's floor.
+More stores in distinct failure domains allow a better profile. The profile always has parity if two domains are
+available, and never falls below the region's configured floor.
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ LADDER: tuple[tuple[int, Profile], ...] = (
     (2, Profile(1, 1)),
     (1, Profile(1, 0)),
 )
-"""(stores needed, profile), best first."""
+"""The default profiles as (stores needed, profile), best first."""
 
 assert all(needed == profile.shards for needed, profile in LADDER)
 
 MAX_SHARDS = 32
-"""What the codec can do."""
+"""The maximum number of shards that the codec supports."""
 
 _PROFILE = re.compile(r"([1-9][0-9]?)\+([0-9]{1,2})")
 
 
 def parse_profile(text: str) -> Profile:
-    """Reads `4+2`. Raises ValueError, naming what is wrong."""
+    """Parse a profile such as `4+2`. Raises ValueError if it is invalid."""
     match = _PROFILE.fullmatch(text.strip())
     if match is None:
         raise ValueError(f"{text!r} is not an erasure profile: write data+parity, for example 4+2")
@@ -43,14 +43,14 @@ def parse_profile(text: str) -> Profile:
 
 
 def losses_survived(profile: Profile) -> int:
-    """How many shards may be lost at once without loss of data."""
+    """Return the number of shards that can be lost simultaneously without data loss."""
     return profile.m
 
 
 def candidate_profiles(*, floor: Profile | None = None, wanted: Profile | None = None) -> list[Profile]:
-    """What a write may use, best first: `wanted` (of a bucket or region), then the ladder.
+    """Return the profiles that a write may use: the bucket's or region's `wanted` profile, then the ladder.
 
-    Left out is what survives less than the `floor`.
+    Profiles that tolerate fewer losses than `floor` are omitted.
     """
     listed = [profile for _, profile in LADDER]
     if wanted is not None:
@@ -59,6 +59,6 @@ def candidate_profiles(*, floor: Profile | None = None, wanted: Profile | None =
 
 
 def choose_profile(domains: int, *, floor: Profile | None = None, wanted: Profile | None = None) -> Profile | None:
-    """The profile for `domains` live stores in distinct failure domains, or None where none is allowed."""
+    """Return the best profile for the number of available failure domains, or None if no allowed profile fits."""
     candidates = candidate_profiles(floor=floor, wanted=wanted)
     return next((profile for profile in candidates if profile.shards <= domains), None)

@@ -1,8 +1,8 @@
-"""Where each byte of a body goes: segments, sealed segments, fragments, frames. Pure arithmetic.
+"""Computes the layout of a body as segments, fragments and frames in shard files.
 
-A body is cut into segments of `segment_bytes` (the last one short; an empty body has none). A sealed segment
-is `sealed_overhead_bytes` longer. It is coded into k + m fragments of ceil(sealed / k) bytes each. A shard
-file holds a header, then for each segment a frame: its head and the fragment.
+A body is split into segments of `segment_bytes`. The last can be shorter, and an empty body has none. Encryption adds
+`SEAL_BYTES` to each segment, which is then encoded into k + m fragments of ceil(length / k) bytes. A shard file
+contains a header and one frame per segment, consisting of a frame header and the fragment.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ from dataplane.contracts import BlobRecord, Profile
 SHARD_HEADER_BYTES = 64
 FRAME_HEAD_BYTES = 20
 SEAL_BYTES = 16
-"""What sealing adds to a segment: the GCM tag."""
+"""The size of the GCM tag that encryption adds to each segment."""
 
 
 @dataclass(frozen=True, slots=True)
 class SegmentRange:
-    """The part [start, stop) of segment `index` that a read wants."""
+    """The byte range [start, stop) to read from segment `index`."""
 
     index: int
     start: int
@@ -44,13 +44,13 @@ class Stripes:
         return -(-self.size // self.segment_bytes)
 
     def plain_bytes(self, index: int) -> int:
-        """Plain length of segment `index`."""
+        """Return the plaintext length of a segment."""
         if not 0 <= index < self.segments:
             raise IndexError(f"segment {index} of {self.segments}")
         return min(self.segment_bytes, self.size - index * self.segment_bytes)
 
     def coded_bytes(self, index: int) -> int:
-        """Length of segment `index` as it is handed to the codec."""
+        """Return the length of a segment as passed to the codec, including any GCM tag."""
         return self.plain_bytes(index) + (SEAL_BYTES if self.sealed else 0)
 
     def fragment_bytes(self, index: int) -> int:
@@ -61,12 +61,12 @@ class Stripes:
 
     @property
     def full_frame_bytes(self) -> int:
-        """Length of the frame of a whole segment."""
+        """The length of the frame for a full segment."""
         coded = self.segment_bytes + (SEAL_BYTES if self.sealed else 0)
         return FRAME_HEAD_BYTES + -(-coded // self.profile.k)
 
     def frame_offset(self, index: int) -> int:
-        """Where the frame of segment `index` begins in every shard file."""
+        """Return the offset of a segment's frame, which is the same in every shard file."""
         return SHARD_HEADER_BYTES + index * self.full_frame_bytes
 
     def frame_bytes(self, index: int) -> int:
@@ -74,14 +74,14 @@ class Stripes:
 
     @property
     def shard_bytes(self) -> int:
-        """Length of every shard file."""
+        """The length of each shard file."""
         if self.segments == 0:
             return SHARD_HEADER_BYTES
         last = self.segments - 1
         return self.frame_offset(last) + self.frame_bytes(last)
 
     def cover(self, start: int, stop: int) -> list[SegmentRange]:
-        """The segments that [start, stop) touches, and which part of each."""
+        """Return the segment ranges that make up the byte range [start, stop)."""
         if not 0 <= start <= stop <= self.size:
             raise ValueError(f"the range [{start}, {stop}) does not lie within {self.size} bytes")
         if start == stop:
