@@ -1,1 +1,4 @@
-"""Reconcilers, one a module: each re-reads the state and brings it nearer to what it should be. Idempotent."""
+"""Background jobs, one per module.
+
+Each is an idempotent reconciler that moves the current state toward the desired state.
+"""

@@ -1,7 +1,6 @@
-"""Tasks made of the journal: what happened since the last look in the buckets that have a configuration for it.
+"""Turns new journal events into tasks, for the buckets that have a matching configuration.
 
-They are made in one transaction with the new place in the journal: each event is seen to, none twice. Must not know:
-what the tasks do, who stores configurations.
+The tasks are created in the same transaction that advances the journal cursor, so each event is handled exactly once.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from dataplane.tasks.registry import REST_SECONDS, PeriodicJob
 
 EVERY_SECONDS = 1.0
 IDLE_SECONDS = 60.0
-"""Where no bucket has a configuration the place in the journal moves so often, and nothing else is written."""
+"""The interval for advancing the cursor while no bucket has a configuration. Nothing else is written then."""
 
 
 class JournalTasks:
@@ -31,7 +30,11 @@ class JournalTasks:
         *,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
-        """`bucket_ids`: of all buckets with a configuration, never from a cache. `tasks` of some events of these."""
+        """Create a journal reader.
+
+        `bucket_ids` returns the configured buckets and must not use a cache. `tasks` converts a batch of their events
+        to tasks.
+        """
         self._name = name
         self._rows = rows
         self._bucket_ids = bucket_ids
@@ -53,7 +56,7 @@ class JournalTasks:
         return PeriodicJob(self._name, run, EVERY_SECONDS, REST_SECONDS)
 
     async def run(self, lease: HeldLease) -> None:
-        """Everything that had happened when it began."""
+        """Process all events recorded before this call."""
         stretch = await self._rows.stretch()
         # After the look at the journal: who put a configuration before an event was committed is known here.
         bucket_ids = await self._bucket_ids()

@@ -1,8 +1,8 @@
-"""Counts how much a server key has sealed: AES-GCM with random nonces is safe for 2^32 uses of one key.
+"""Estimates how often the server key has been used, since AES-GCM with random nonces is safe for 2^32 uses per key.
 
-Each write of an object uses the key once, and draws a number for the journal. How far those numbers have come since the
-key was first seen is at least the count of its objects, and costs nothing to keep. Parts of uploads are not in it: at
-5 MiB each, a thousand million of them are 5 PB. Must not know: keys, nodes.
+Each object write uses the key once and takes a journal sequence number. The growth of that sequence since the key was
+first seen is therefore a free upper bound on its objects. Upload parts are not counted: at 5 MiB each, a billion of
+them would be 5 PB.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ NAME = "server-key"
 EVERY_SECONDS = 3600.0
 MOST_USES = 1 << 32
 WARN_FROM = MOST_USES // 4
-"""At a thousand writes a second there are five weeks left then."""
+"""The use count at which warnings begin. At a thousand writes per second, five weeks remain."""
 
 
 class CursorRows(Protocol):
@@ -32,7 +32,7 @@ class CursorRows(Protocol):
 
 
 class KeyUses:
-    """`changes`: the latest number of the journal."""
+    """A job that reports the server key's use count. `changes` returns the latest journal sequence number."""
 
     def __init__(self, key_id: str, changes: Callable[[], Awaitable[int]], rows: CursorRows) -> None:
         self._key_id = key_id

@@ -1,6 +1,6 @@
-"""Work under a lease: it is taken, renewed and given back; its loss stops the work before another can begin.
+"""Runs work under a lease, which it acquires, renews and releases.
 
-Must not know: what the work is, the table.
+If the lease is lost, the work is stopped before another holder can start.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ __all__ = ["LeaseKeeper", "LeaseLostError", "LeaseRows"]
 
 
 class LeaseRows(Protocol):
-    """Compare-and-set on the lease's row, by the database's clock."""
+    """The compare-and-set operations on lease rows, timed by the database clock."""
 
     async def acquire(self, name: str, holder: str, ttl_seconds: float) -> int | None:
-        """The new token, larger than any before; None while somebody else holds the lease."""
+        """Acquire a lease and return a token larger than all earlier ones, or None if another process holds it."""
         ...
 
     async def renew(self, name: str, holder: str, token: int, ttl_seconds: float) -> bool: ...
@@ -35,7 +35,7 @@ class LeaseRows(Protocol):
 
 
 class LeaseKeeper:
-    """Leases of one holder (a process)."""
+    """The lease manager for one process."""
 
     def __init__(self, rows: LeaseRows, holder: str, *, ttl_seconds: float = 30.0, clock: Clock = SYSTEM_CLOCK) -> None:
         self._rows = rows
@@ -44,12 +44,11 @@ class LeaseKeeper:
         self._clock = clock
 
     async def run(self, name: str, work: Callable[[HeldLease], Awaitable[None]]) -> bool:
-        """Runs `work` under the lease `name`; False where somebody else holds it, or was in the way for too long.
+        """Run `work` under the named lease. Return False if another process holds it or delayed its acquisition too
+        long.
 
-        The work is given the lease as it was taken: its token goes with every write (`lease_guard`); that the time is
-        renewed, and that its loss stops the work, is seen to here.
-
-        Raises `LeaseLostError` where the lease was lost before the work was done, and what the work raises.
+        `work` receives the lease and must pass its token with every write (`lease_guard`). This method renews the
+        lease, and cancels the work and raises `LeaseLostError` if it is lost. Errors from `work` propagate.
         """
         asked_at = self._clock.monotonic()
         token = await self._rows.acquire(name, self._holder, self._ttl_seconds)
@@ -88,10 +87,10 @@ class LeaseKeeper:
         is_due: Callable[[], Awaitable[bool]] | None = None,
         rest_seconds: float = 0.0,
     ) -> PeriodicJob:
-        """A job that is done by one process of the region at a time, whoever gets the lease of its name.
+        """Return a periodic job that runs in one process of the region at a time, under the named lease.
 
-        `is_due`: a query that is cheaper than taking the lease, where there is mostly nothing to do. `rest_seconds` as
-        a `PeriodicJob` has them.
+        `is_due` is a cheap check that avoids acquiring the lease when there is no work. See `PeriodicJob` for
+        `rest_seconds`.
         """
 
         async def run() -> None:
@@ -105,7 +104,7 @@ class LeaseKeeper:
         return PeriodicJob(name, run, every_seconds, rest_seconds)
 
     async def _keep(self, lease: HeldLease) -> None:
-        """Renews until the lease is lost, then returns."""
+        """Renew the lease repeatedly, and return when it is lost."""
         while lease.usable(now := self._clock.monotonic()):
             due = lease.renew_at if now < lease.renew_at else now + self._ttl_seconds / 10
             await asyncio.sleep(max(0.0, min(due, lease.stop_at) - now))

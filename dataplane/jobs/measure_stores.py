@@ -1,7 +1,4 @@
-"""Measures the stores of this node for the metrics: size and free space. Logs which are full.
-
-Must not know: who looks at the metrics.
-"""
+"""Publishes the capacity and free space of this node's stores as metrics, and logs when a store is full."""
 
 from __future__ import annotations
 
@@ -16,13 +13,13 @@ logger = logging.getLogger(__name__)
 
 EVERY_SECONDS = 10.0
 FULL_BYTES = 64 << 20
-"""A store with less free space takes hardly a shard any more."""
+"""The free space below which a store counts as full."""
 
 Spaces = Callable[[], Awaitable[Mapping[int, StoreSpace | ShardFailure]]]
 
 
 class MeasureStores:
-    """`spaces` is that of the local transport."""
+    """A job that measures the local stores. `spaces` is the local transport's method of that name."""
 
     def __init__(self, spaces: Spaces) -> None:
         self._spaces = spaces
@@ -41,7 +38,7 @@ class MeasureStores:
                 self._log_full(number, space)
 
     def _log_full(self, number: int, space: StoreSpace) -> None:
-        """Once when it fills up, and once when it has free space again."""
+        """Log once when a store becomes full, and once when it has free space again."""
         is_full = space.free_bytes < FULL_BYTES
         if is_full == (number in self._full):
             return

@@ -1,7 +1,7 @@
-"""Notifications, made from the journal: what happened since the last look becomes messages for the webhooks that asked.
+"""Turns new journal events into notification messages for the subscribed webhooks.
 
-The messages are tasks, made in one transaction with the new place in the journal: each event is notified, none is made
-twice. That they arrive is `notify_webhook.py`'s business. Must not know: tables, who stores configurations.
+Messages are queued as tasks in the transaction that advances the journal cursor, so no event is missed or queued twice.
+`notify_webhook.py` delivers them.
 """
 
 from __future__ import annotations
@@ -29,8 +29,10 @@ logger = logging.getLogger(__name__)
 NAME = "notifications"
 RECORDS_OF_A_MESSAGE = 100
 UNSENT_LIMIT = 100_000
-"""Messages kept for one webhook, failed ones too: one a second for more than a day. Later events are dropped, so that
-an unreachable webhook cannot fill the database."""
+"""The maximum number of queued or failed messages per webhook, which is over a day's worth at one per second.
+
+Further events are dropped, so that an unreachable webhook cannot fill the database.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,14 +40,14 @@ class SubscribedBucket:
     bucket: BucketRecord
     document: str
     webhooks: Mapping[str, int]
-    """Ids of its tenant's webhooks by name; without those that are switched off."""
+    """The IDs of the tenant's enabled webhooks, by name."""
 
 
 class Subscriptions(Protocol):
-    """Notification configurations of the region's buckets, never from a cache."""
+    """An uncached source of the notification configurations of the region's buckets."""
 
     async def bucket_ids(self) -> Sequence[int]:
-        """Of all buckets that have one."""
+        """Return the IDs of all buckets that have a notification configuration."""
         ...
 
     async def of(self, bucket_ids: Collection[int]) -> Sequence[SubscribedBucket]: ...
@@ -61,7 +63,7 @@ class Notifications:
         return self._reader.periodic_job(keeper)
 
     async def run(self, lease: HeldLease) -> None:
-        """Everything that had happened when it began."""
+        """Queue notifications for all events recorded before this call."""
         await self._reader.run(lease)
 
     async def _tasks(self, events: Sequence[JournalEvent]) -> list[NewTask]:
@@ -86,7 +88,7 @@ class Notifications:
 def records_by_webhook(
     events: Iterable[JournalEvent], subscribed: Iterable[SubscribedBucket]
 ) -> dict[int, list[dict[str, Any]]]:
-    """What each webhook is told, in the order of the events; each event once."""
+    """Return the event records for each webhook, in order and with each event at most once."""
     rules = {each.bucket.id: (each, read_subscriptions(each.document)) for each in subscribed}
     found: dict[int, list[dict[str, Any]]] = {}
     for event in events:
@@ -115,6 +117,6 @@ def messages(webhook_id: int, records: Sequence[dict[str, Any]]) -> list[NewTask
 
 
 def message_task(webhook_id: int, name: str, message: Mapping[str, Any]) -> NewTask:
-    """`name` is the message's own among those of the webhook."""
+    """Return the task that delivers a message. `name` must be unique among the webhook's messages."""
     payload = {"webhook": webhook_id, "message": message}
     return NewTask(TaskKind.NOTIFY_WEBHOOK, payload, key=f"{webhook_id}/{name}")

@@ -1,7 +1,7 @@
-"""NotifyWebhook: sends one message to one webhook until it is taken, for about a day.
+"""Delivers a message to a webhook, retrying for about a day.
 
-Any answer of 2xx takes it; redirects are not followed. A message may arrive twice (the answer was lost), and after a
-later one (which was luckier). Must not know: what a message says, where webhooks are kept.
+Any 2xx response acknowledges the message, and redirects are not followed. A message can arrive twice if a response is
+lost, and retries can reorder messages.
 """
 
 from __future__ import annotations
@@ -22,11 +22,13 @@ from dataplane.transport.http_call import HttpCall, Unreached
 CONCURRENCY = 16
 TIMEOUT_SECONDS = 10.0
 RETRY = RetryPolicy(Backoff(first_seconds=1.0, factor=3.0, most_seconds=3600.0), max_attempts=36)
-"""Waits of an hour from the eighth on: a day and some hours."""
+"""The retry policy. The delay grows to one hour, and all attempts together take a little over a day."""
 
 REST_FACTOR = 10.0
-"""A webhook that failed is left alone for so many times as long as the failure took: one that hangs would else keep
-every other one waiting."""
+"""The pause after a failed delivery, as a multiple of the time the failure took.
+
+It prevents a hanging webhook from starving the others.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,18 +38,18 @@ class Webhook:
 
     @property
     def host(self) -> str:
-        """For logs: what follows it in the URL may be a secret of the receiver's."""
+        """The host for log messages. The rest of the URL may contain the receiver's secrets."""
         return urlsplit(self.url).netloc
 
 
 class Webhooks(Protocol):
     async def webhook(self, webhook_id: int) -> Webhook | None:
-        """Return None for a deleted or disabled webhook. Raise `Postponed` if it is paused."""
+        """Return the webhook, or None if it is deleted or disabled. Raise `Postponed` if it is paused."""
         ...
 
 
 class NotDeliveredError(FailedWithPriority):
-    """Why the webhook does not have the message. From now on it comes after those that were not tried yet."""
+    """A delivery failed. Its retries have lower priority than messages that have not been attempted."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason, priority=1)
@@ -75,7 +77,7 @@ class NotifyWebhook:
         return TaskKind(Kind.NOTIFY_WEBHOOK, self.run, retry=RETRY, concurrency=CONCURRENCY)
 
     async def run(self, payload: Payload) -> None:
-        """`payload`: {"webhook": <id>, "message": {...}}. Raises `NotDeliveredError`."""
+        """Deliver the payload {"webhook": <id>, "message": {...}}. Raises `NotDeliveredError` on failure."""
         webhook_id, message = int(payload["webhook"]), payload["message"]
         events = len(message.get("Records", ("a test event",)))
         webhook = await self._webhooks.webhook(webhook_id)

@@ -1,4 +1,4 @@
-"""The rows of a group that relationships let the readers of its projections read. Must not know: SQLite."""
+"""Determines from relationships which rows of a PersonalDB group each reader of its projections may read."""
 
 from __future__ import annotations
 
@@ -20,12 +20,15 @@ _READ: Final = "read"
 @dataclass(frozen=True, slots=True)
 class Readers:
     shared: dict[str, tuple[list[str], list[str]]]
-    """Folders and rows of each, as `Shared` has them. Where there is a fault, a reader has none."""
+    """The folders and rows shared with each reader, in the format of `Shared`.
+
+    A reader affected by a fault has none.
+    """
     fault: str | None = None
 
     @property
     def fingerprint(self) -> str | None:
-        """None where there are no readers."""
+        """A hash of the shared rows and the fault, or None if there are no readers."""
         return sha256(json.dumps([self.shared, self.fault])) if self.shared else None
 
 

@@ -15,7 +15,7 @@ from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.tasks.registry import Payload, Postponed, TaskKind
 
 MOST_QUEUED = 20_000
-"""The scan pauses while this many keys have a task."""
+"""The number of queued replication tasks at which the scan pauses."""
 FULL_SECONDS = 5.0
 _BEHIND_NEW_ONES = 1
 

@@ -25,13 +25,16 @@ from dataplane.tasks.rules import Backoff, RetryPolicy
 NAME = "replication"
 CONCURRENCY = 8
 RETRY = RetryPolicy(Backoff(first_seconds=1.0, factor=3.0, most_seconds=900.0), max_attempts=700)
-"""A task is retried for a week. A destination that is back gets what it missed within 15 minutes."""
+"""The retry policy, which lasts a week. A destination that recovers is retried within 15 minutes."""
 LONGEST_SECONDS = 86_400.0
 """The limit for one attempt. Large objects take a long time on slow links."""
 _WRITES = frozenset(
     (JournalKind.PUT, JournalKind.COPY, JournalKind.FORM, JournalKind.COMPLETE_UPLOAD, JournalKind.DELETE_MARKER)
 )
-"""What lifecycle rules delete is left to the rules of the destination, as at AWS."""
+"""The journal events that create versions to replicate.
+
+As in AWS, lifecycle deletions are left to the destination's own rules.
+"""
 
 
 def key_task(

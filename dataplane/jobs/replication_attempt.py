@@ -1,4 +1,4 @@
-"""What the destinations of replication share: the version that is being copied, its record, and the errors."""
+"""The types shared by local and remote replication: the version being copied, its state, and the errors."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class DestinationDownError(NotReplicatedError):
 
 
 class NotRetriedError(NotReplicatedError):
-    """Waiting does not help. The version is looked at again when its key changes or the bucket is scanned."""
+    """A failure that retries cannot fix. The version is reconsidered when its key changes or the bucket is scanned."""
 
 
 def without_key(text: str, key: str) -> str:
@@ -62,7 +62,7 @@ class Record:
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """One version that the rule's principal was allowed to read, on its way to its destinations."""
+    """An attempt to replicate one version that the rule's principal is allowed to read."""
 
     bucket: BucketRecord
     key: str
@@ -87,5 +87,5 @@ class Destination(Protocol):
         ...
 
     async def is_deleted(self, key: str) -> bool:
-        """Return whether the key has no current object there."""
+        """Return whether the key has no current object at the destination."""
         ...

@@ -31,11 +31,11 @@ from dataplane.objects.reader import ObjectReader
 from dataplane.tasks.registry import Postponed
 
 CHANGED_SECONDS: Final = 1.0
-"""How soon a version is copied again that changed while it was being copied."""
+"""The delay before replicating a version again if it changed while it was being copied."""
 
 
 class ReplicatedBuckets(Protocol):
-    """The region's buckets, never from a cache."""
+    """An uncached source of the region's buckets and their replication configurations."""
 
     async def bucket_ids(self) -> Sequence[int]:
         """Return the ids of all buckets that have a replication configuration."""
@@ -63,7 +63,7 @@ class Ports:
 
 
 class KeyReplication:
-    """One run of a key's task. A version that fails does not hold back later ones, and neither does a destination."""
+    """One run of a key's replication task. A failed version or destination does not block the others."""
 
     def __init__(self, ports: Ports, rows: KeyRows, bucket: BucketRecord, key: str, replication: Replication) -> None:
         self._ports = ports
@@ -80,7 +80,10 @@ class KeyReplication:
         self._failure: str | None = None
 
     async def run(self) -> None:
-        """Raise `Postponed` or `NotReplicatedError` if the task has to run again."""
+        """Replicate the key's pending versions.
+
+        Raise `Postponed` or `NotReplicatedError` if the task must run again.
+        """
         after, destinations = 0, {rule.destination for rule in self._replication.rules_of_key(self._key)}
         while destinations - self._unavailable and (page := await self._rows.waiting(self._replication.since, after)):
             self._at_remotes.rows_changed = False

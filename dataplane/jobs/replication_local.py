@@ -1,4 +1,4 @@
-"""Replicas in a bucket of this region. They are written as the rule's principal, through the steps of PutObject."""
+"""Writes replicas to a bucket in this region as the rule's principal, using the same steps as PutObject."""
 
 from __future__ import annotations
 
@@ -67,7 +67,11 @@ class LocalDestination:
         return omitted
 
     async def _update(self, attempt: Attempt, present: ObjectVersion) -> list[str]:
-        """An import chooses version ids, so `present` may be an original or another bucket's replica. Those stay."""
+        """Update the attributes of an existing replica.
+
+        Imports choose their version IDs, so `present` may be an original or another bucket's replica, which is never
+        modified.
+        """
         source = attempt.source
         if source is None:
             raise self._taken()

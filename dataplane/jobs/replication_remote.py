@@ -1,7 +1,7 @@
-"""Replicas in a bucket at a remote.
+"""Writes and updates replicas in a bucket at a remote S3 endpoint.
 
-Another Anvil keeps the id of a version and orders versions by age. Other stores assign their own ids and order versions
-by arrival, so the state of each version records the id of its replica and the attributes that were last sent.
+Another Anvil preserves version IDs and orders versions by age. Other stores assign their own IDs and order versions by
+arrival, so each version's state records the ID of its replica and the attributes that were last sent.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from dataplane.metadata.versions.version_ids import created_of
 UNVERSIONED: Final = "null"
 """The version id of a replica in a bucket without versioning, where the next version overwrites it."""
 LISTED_AT_MOST: Final = 100_000
-"""How many versions of one key are searched for a replica whose id was not recorded."""
+"""The maximum number of a key's versions that are searched for a replica whose ID was not recorded."""
 _CLOCK_SKEW: Final = timedelta(minutes=15)
 _ACL_OMITTED: Final = "The replica is private because the remote does not accept its public ACL."
 
@@ -48,7 +48,7 @@ _ACL_OMITTED: Final = "The replica is private because the remote does not accept
 class RemoteVersion(NamedTuple):
     version_id: str
     seen: Attributes | None
-    """Its retention, its legal hold and whether it has tags. None if the remote's credential may not read it."""
+    """The version's retention, legal hold and presence of tags, or None if the remote's credential cannot read it."""
     is_original: bool = False
     """Whether another Anvil has this version id as a version that is not a replica."""
     etag: str = ""
@@ -65,12 +65,12 @@ class ListedVersion(NamedTuple):
 
 class Written(NamedTuple):
     version_id: str | None
-    """None if the remote has a version with the replica's id already."""
+    """The new replica's version ID, or None if the remote already has a version with the requested ID."""
     omitted: tuple[str, ...] = ()
 
 
 class RemoteBucket(Protocol):
-    """A bucket at a remote. Every method raises `NotReplicatedError`."""
+    """A bucket at a remote endpoint. Every method raises `NotReplicatedError` on failure."""
 
     async def find(self, key: str, version_id: str) -> RemoteVersion | None: ...
 
@@ -99,7 +99,7 @@ class RemoteBucket(Protocol):
 
 @dataclass(slots=True)
 class KeyAtRemotes:
-    """What the attempts for the versions of one key share."""
+    """The state shared by the replication attempts for the versions of one key."""
 
     rows: KeyRows
     sends_acls: bool
@@ -242,7 +242,7 @@ class RemoteDestination:
         return newest
 
     async def _update(self, attempt: Attempt, wanted: Attributes, versions: Sequence[RemoteVersion]) -> None:
-        """Make every update that the remote accepts, so that a refused one does not hold back a legal hold."""
+        """Apply every attribute update that the remote accepts, so that a rejected one cannot block a legal hold."""
         record = attempt.record
         replica = record.state.replicas[self._name]
         sent = replica.sent or assumed_sent(wanted, versions[0].seen or Attributes())
@@ -272,7 +272,7 @@ class RemoteDestination:
             raise next(iter(failures.values()))
 
     async def _apply(self, attempt: Attempt, version_id: str, step: Update, wanted: Attributes) -> bool:
-        """Return False if the remote does not accept a public ACL."""
+        """Apply one attribute update to a replica. Return False if the remote does not accept a public ACL."""
         assert attempt.source is not None, "a delete marker has no attributes"
         there, key = self._there, attempt.key
         match step.attribute:

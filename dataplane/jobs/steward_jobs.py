@@ -1,7 +1,4 @@
-"""What the steward of a node does in the background: the one list of its tasks and periodic jobs.
-
-Must not know: options, processes.
-"""
+"""Lists the tasks and periodic jobs run by the steward, which is a node's background process."""
 
 from __future__ import annotations
 
@@ -43,7 +40,7 @@ def steward_tasks(
     delete_grace_seconds: float = GRACE_SECONDS,
     is_held: IsHeld | None = None,
 ) -> Registry:
-    """The task kinds that this node works off. `others` need what the engine does not know."""
+    """Return the task kinds that this node handles. `others` are those with dependencies outside the engine."""
     return Registry(
         [
             DeleteObject(metadata, transport, grace_seconds=delete_grace_seconds, is_held=is_held).task_kind(),
@@ -55,7 +52,7 @@ def steward_tasks(
 
 
 def node_periodic(own_stores: LocalTransport, store_paths: Sequence[Path]) -> list[PeriodicJob]:
-    """What this node does by the clock for itself."""
+    """Return the periodic jobs that each node runs for its own stores."""
     return [ExpireSpool(store_paths).periodic_job(), MeasureStores(own_stores.spaces).periodic_job()]
 
 
@@ -68,7 +65,10 @@ def region_periodic(
     abandoned_upload_seconds: float,
     completed_upload_seconds: float,
 ) -> list[PeriodicJob]:
-    """What one node of the region does by the clock for all, under a lease. `abandoned_upload_seconds` 0 is never."""
+    """Return the region-wide periodic jobs, most of which run on one node at a time under a lease.
+
+    If `abandoned_upload_seconds` is 0, abandoned uploads are never aborted.
+    """
     usage = UsageRows(pool)
     jobs = [
         keeper.periodic("journal", journal.maintain, journal.every_seconds),

@@ -1,1 +1,1 @@
-"""Removing what is no longer needed: objects, uploads, buckets, temporary files."""
+"""Jobs that remove objects, uploads, buckets and temporary files that are no longer needed."""

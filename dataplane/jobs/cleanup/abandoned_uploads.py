@@ -1,6 +1,6 @@
-"""Aborts multipart uploads that nobody goes on with: their parts take space that no listing of objects shows.
+"""Aborts abandoned multipart uploads, whose parts occupy space without appearing in object listings.
 
-Abandoned is an upload that was begun long ago and got no part for as long. Must not know: tables.
+An upload is abandoned if it is older than the idle limit and has received no part within that time.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from dataplane.tasks.registry import PeriodicJob
 logger = logging.getLogger(__name__)
 
 EVERY_SECONDS = 900.0
-"""Or as long as an upload may idle, where that is shorter."""
+"""The interval between runs, unless the idle limit is shorter."""
 UPLOADS_AT_ONCE = 100
 
 

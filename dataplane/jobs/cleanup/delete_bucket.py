@@ -1,7 +1,4 @@
-"""DeleteBucket: ends the multipart uploads of a bucket that is retired. It held nothing else, or it had not been.
-
-Must not know: names of buckets, the global database, tables.
-"""
+"""Aborts the remaining multipart uploads of a deleted bucket, which cannot contain anything else."""
 
 from __future__ import annotations
 
@@ -16,12 +13,14 @@ UPLOADS_AT_ONCE = 100
 
 class UploadsOfBuckets(Protocol):
     async def abort_of_retired(self, bucket_id: int, *, limit: int) -> int:
-        """How many were aborted; 0: there are none left (or the bucket is not retired)."""
+        """Abort up to `limit` uploads and return their number, which is 0 if none remain or the bucket is not
+        deleted.
+        """
         ...
 
 
 class DeleteBucket:
-    """Idempotent: nothing can be put into the bucket any more, so what is left only gets less."""
+    """The task handler that cleans up a deleted bucket. It is idempotent, because the bucket accepts no new data."""
 
     def __init__(self, uploads: UploadsOfBuckets) -> None:
         self._uploads = uploads
@@ -33,6 +32,6 @@ class DeleteBucket:
         return TaskKind(KIND, self.run, retry=retry, concurrency=1, total=2)
 
     async def run(self, payload: Payload) -> None:
-        """`payload`: {"bucket_id": ...}."""
+        """Abort all uploads in the bucket given by the payload {"bucket_id": ...}."""
         while await self._uploads.abort_of_retired(int(payload["bucket_id"]), limit=UPLOADS_AT_ONCE):
             pass

@@ -1,7 +1,4 @@
-"""DeleteObject: removes the shards of a blob that nothing refers to, on every store, then its row.
-
-Must not know: why nobody refers to it any more, how tasks are claimed.
-"""
+"""Deletes an unreferenced blob: first its shards on every store, then its row."""
 
 from __future__ import annotations
 
@@ -19,20 +16,20 @@ from dataplane.transport.base import ShardTransport
 KIND = "DeleteObject"
 
 GRACE_SECONDS = 60.0
-"""Shards outlive their object by this much: for reads that looked it up before it was deleted or replaced."""
+"""The time for which shards outlive their object, so that reads that began before its deletion can finish."""
 
 HELD_SECONDS = 60.0
-"""When a blob that a backup still reads is looked at again."""
+"""The delay before retrying a blob that a backup is still reading."""
 
 IsHeld = Callable[[UUID], Awaitable[bool]]
 
 
 class ShardsLeftError(Exception):
-    """Some stores could not be asked or refused; the task is tried again until all have answered."""
+    """Some stores were unreachable or failed to delete their shards. The task is retried until all succeed."""
 
 
 class DeleteObject:
-    """Idempotent: a blob that is gone, or referred to, is left alone."""
+    """The task handler that deletes a blob. It is idempotent and skips blobs that are gone or still referenced."""
 
     def __init__(
         self,
@@ -42,7 +39,7 @@ class DeleteObject:
         grace_seconds: float = GRACE_SECONDS,
         is_held: IsHeld | None = None,
     ) -> None:
-        """`is_held`: whether somebody still needs the shards of a blob that nothing refers to."""
+        """Create the handler. `is_held` reports whether an unreferenced blob's shards are still needed."""
         self._blobs = blobs
         self._transport = transport
         self._grace_seconds = grace_seconds
@@ -59,7 +56,7 @@ class DeleteObject:
         )
 
     async def run(self, payload: Payload) -> None:
-        """`payload`: {"blob_id": ...}. Raises `ShardsLeftError`, `Postponed`."""
+        """Delete the blob given by the payload {"blob_id": ...}. Raises `ShardsLeftError` or `Postponed`."""
         blob = await self._blobs.released_blob(UUID(payload["blob_id"]))
         if blob is None:
             return

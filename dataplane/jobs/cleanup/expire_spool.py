@@ -1,7 +1,4 @@
-"""Removes temporary shard files that no writer can still be writing: what a crash left behind.
-
-Must not know: which process wrote them; only how old they are.
-"""
+"""Removes temporary shard files left by crashes, once they are too old to belong to an active write."""
 
 from __future__ import annotations
 
@@ -18,16 +15,18 @@ from dataplane.tasks.registry import PeriodicJob
 logger = logging.getLogger(__name__)
 
 EXPIRE_AFTER_SECONDS = 6 * 3600.0
-"""Since the last write into the file. The slowest client still sends a segment far more often."""
+"""The time after its last write at which a file is removed. Even the slowest client sends segments far more often."""
 
 EVERY_SECONDS = 3600.0
 PATIENCE_SECONDS = 300.0
-"""How long a run waits for its stores. One that hangs is left to itself and not asked again before it has answered."""
+"""The time that a run waits for its stores. A hung store is skipped until its pending scan returns."""
 
 
 class ExpireSpool:
-    """Looks through the `tmp` of the given store directories, side by side: one that is away is met again by the next
-    run, and one whose drive hangs holds up no other."""
+    """A job that cleans the `tmp` directories of all stores concurrently.
+
+    An unavailable store is retried on the next run, and a hung drive does not delay the others.
+    """
 
     def __init__(
         self,
@@ -74,7 +73,7 @@ async def _expire(store: Path, deadline: float) -> None:
 
 
 def _remove_older(directory: Path, deadline: float) -> int:
-    """How many files were removed. A store that is not there, or a file that goes meanwhile, is no failure."""
+    """Remove files last modified before `deadline` and return their number. Missing files and stores are ignored."""
     removed = 0
     for place, _, names in os.walk(directory, onerror=_say):
         for name in names:

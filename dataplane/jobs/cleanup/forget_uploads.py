@@ -1,7 +1,4 @@
-"""Drops what is remembered of completed uploads once nobody repeats their completion any more.
-
-Must not know: tables.
-"""
+"""Deletes the records of completed multipart uploads once clients can no longer be expected to retry the completion."""
 
 from __future__ import annotations
 
@@ -12,7 +9,7 @@ from dataplane.leases.state import HeldLease
 from dataplane.tasks.registry import PeriodicJob
 
 REMEMBERED_SECONDS = 24 * 3600.0
-"""Clients repeat a completion within minutes."""
+"""The time for which a completed upload is recorded. Clients normally retry within minutes."""
 
 MAX_EVERY_SECONDS = 600.0
 ROWS_AT_ONCE = 1000
@@ -20,7 +17,7 @@ ROWS_AT_ONCE = 1000
 
 class FinishedUploads(Protocol):
     async def forget_finished(self, lease: HeldLease, *, older_than_seconds: float, limit: int) -> int:
-        """How many rows went."""
+        """Delete up to `limit` expired records of completed uploads, and return their number."""
         ...
 
 

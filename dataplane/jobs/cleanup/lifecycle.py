@@ -1,7 +1,7 @@
-"""Lifecycle rules, carried out: a pass over the versions and uploads of every bucket that has rules.
+"""Applies lifecycle rules in a pass over the versions and uploads of every bucket that has them.
 
-Nothing is deleted on the word of an old look: the rules are read again for every page, and each delete looks again at
-its version. Locked versions are not removed, and versions that still have to be replicated are not changed at all.
+To avoid acting on stale data, the rules are reloaded for every page, and each delete rechecks its version. Locked
+versions are not removed, and versions awaiting replication are not changed at all.
 """
 
 from __future__ import annotations
@@ -39,29 +39,38 @@ logger = logging.getLogger(__name__)
 
 NAME = "lifecycle"
 VERSIONS_AT_ONCE = 1000
-"""Without bodies: some hundred kilobytes."""
+"""The number of versions per page. Without bodies, a page takes a few hundred kilobytes."""
 CHANGES_AT_ONCE = 32
-"""Of one transaction: their keys are locked until it is over, some hundredths of a second."""
+"""The number of changes per transaction, which locks their keys for a few tens of milliseconds."""
 LOOK_EVERY_SECONDS = 60.0
 PASSES_OF_A_DAY = 24
-"""Only the first one after midnight looks at everything, for only then something new is due. The others are for rules
-that were put since. A shortened day has no midnight: all its passes look at everything."""
+"""The number of passes per day.
+
+Only the first pass after midnight scans every bucket, because that is when actions become due. The others handle rules
+changed since. If the length of a day is shortened, every pass scans every bucket.
+"""
 
 CLOCKS_APART = timedelta(minutes=10)
-"""How far the clocks of nodes and databases may be apart. What is due at midnight is due by the database's clock: the
-day's first pass begins so much later, or it could come too early and leave everything for a day."""
+"""The tolerated clock skew between nodes and databases.
+
+Actions become due at midnight on the database clock. The first daily pass is delayed by this amount, since starting too
+early would postpone them by a day.
+"""
 
 NEWEST = 2**63 - 1
-"""Greater than the id of any row."""
+"""A value greater than any row ID."""
 
 
 class BucketRules(Protocol):
-    """Lifecycle rules of the region's buckets, never from a cache."""
+    """An uncached source of the lifecycle rules of the region's buckets."""
 
     async def first_from(
         self, bucket_id: int, changed_since: datetime | None = None
     ) -> tuple[BucketRecord, str] | None:
-        """The bucket with rules (changed since then) that has this id or the next greater one, and its stored rules."""
+        """Return the first bucket with rules whose ID is at least `bucket_id`, and its stored rules.
+
+        With `changed_since`, only rules changed since that time are considered.
+        """
         ...
 
     async def replication(self, bucket_id: int) -> Replication | None:
@@ -71,7 +80,7 @@ class BucketRules(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Reach:
-    """What the job works on."""
+    """The data sources and calendar that the lifecycle job uses."""
 
     rules: BucketRules
     versions: ExpiryRows
@@ -90,7 +99,7 @@ class Lifecycle:
         return PeriodicJob(NAME, self.run, min(LOOK_EVERY_SECONDS, max(1.0, self._every_seconds)))
 
     async def run(self) -> None:
-        """Begins a pass where one is due, or goes on with it."""
+        """Start a pass if one is due, or resume the current one."""
         await self._passes.run(NAME, self._pass, due=self._is_due)
 
     def _is_due(self, state: PassState) -> bool:
@@ -99,7 +108,7 @@ class Lifecycle:
         return _period(state.last.began, self._every_seconds) < _period(self._passes.now(), self._every_seconds)
 
     def _changed_since(self, state: PassState) -> datetime | None:
-        """Which rules this pass is for; None: all."""
+        """Return the time since which rules must have changed to be included in this pass, or None for all rules."""
         if state.last is None or state.began is None or self._reach.calendar.day_seconds != DAY_SECONDS:
             return None
         if _period(state.last.began, DAY_SECONDS) < _period(state.began, DAY_SECONDS):
@@ -107,7 +116,7 @@ class Lifecycle:
         return datetime.fromtimestamp(state.last.began, UTC) - CLOCKS_APART
 
     async def _pass(self, progress: Progress) -> float | None:
-        """Buckets by their ids; a place is the id and the key up to which all is done."""
+        """Process buckets in ID order. The checkpoint is the bucket ID and the last completed key."""
         changed_since = self._changed_since(progress.state)
         number, _, key = progress.state.place.partition("/")
         bucket_id = int(number or 0)
@@ -133,7 +142,7 @@ def _period(moment: float, seconds: float) -> int:
 
 
 class BucketWalk:
-    """One bucket by one set of rules, at one moment: what becomes due meanwhile is for the next pass."""
+    """A scan of one bucket with fixed rules and a fixed time. Actions that become due later wait for the next pass."""
 
     def __init__(self, reach: Reach, progress: Progress, bucket: BucketRecord, text: str) -> None:
         self._reach = reach
@@ -145,7 +154,7 @@ class BucketWalk:
         self._archives_small_objects = configuration.archives_small_objects
 
     async def run(self, key: str = "") -> bool:
-        """From `key` on. False where the rules changed meanwhile; the walk has stopped then. Raises NoSuchBucket."""
+        """Apply the rules starting at `key`. Stop and return False if the rules change. Raises `NoSuchBucket`."""
         now = await self._reach.versions.now()
         for prefix in prefixes_of_versions(self._rules):
             if (prefix >= key or key.startswith(prefix)) and not await self._versions(prefix, key, now):
@@ -241,14 +250,20 @@ def _what(change: Change) -> str:
 
 
 class KeyHistory:
-    """What the newer versions of a key say of the next one. Versions come key by key, the newest first."""
+    """A tracker that derives a version's noncurrent age and rank from the newer versions of its key.
+
+    Versions must be grouped by key, newest first.
+    """
 
     def __init__(self) -> None:
         self._newer: SeenVersion | None = None
         self._past_with_data = 0
 
     def subject(self, seen: SeenVersion) -> Subject | None:
-        """None for a past version without a newer one before it: since when it is past is not known."""
+        """Return the facts that rules need about a version.
+
+        Return None for a noncurrent version whose successor was not seen, because its noncurrent age is unknown.
+        """
         newer, self._newer = self._newer, seen
         # A current one may follow a newer one all the same: that was deleted between two pages.
         if seen.is_current or newer is None or newer.key != seen.key:

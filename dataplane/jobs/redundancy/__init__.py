@@ -1,1 +1,1 @@
-"""Keeping objects redundant: repair, re-encoding, rebalancing."""
+"""Jobs that maintain redundancy through repair, re-encoding and rebalancing."""

@@ -1,8 +1,7 @@
-"""Profiles that buckets have of their own, carried to the objects that they had before.
+"""Applies changes to a bucket's erasure coding profile to its existing objects.
 
-New blobs are written with what their bucket asks for. When an operator changes that, the blobs that are there are
-marked, and the pass that follows codes them anew. What is done is remembered in that pass's state, by bucket.
-Must not know: where buckets are kept, tables.
+New blobs use their bucket's profile. When an operator changes it, existing blobs are marked, and the next rebalance
+pass re-encodes them. That pass's state records which profile has been applied to each bucket.
 """
 
 from __future__ import annotations
@@ -18,26 +17,26 @@ _BUCKET = "bucket/"
 
 
 class Marks(Protocol):
-    """`dataplane.metadata.redundancy.profile_marks` has them."""
+    """The storage of blobs' wanted profiles, implemented by `dataplane.metadata.redundancy.profile_marks`."""
 
     async def mark(self, lease: HeldLease, bucket_id: int, profile: Profile | None) -> None:
-        """All blobs of the bucket's versions ask for `profile` from now on. Raises `LeaseLostError`."""
+        """Set the wanted profile on the blobs of all versions in a bucket. Raises `LeaseLostError`."""
         ...
 
 
 class BucketProfiles:
-    """One per process. `read` tells the buckets of the region that have a profile, by id."""
+    """The per-process tracker of bucket profiles. `read` returns the region's explicit profiles by bucket ID."""
 
     def __init__(self, read: Callable[[], Awaitable[Mapping[int, str]]], marks: Marks) -> None:
         self._read = read
         self._marks = marks
 
     async def now(self) -> dict[str, str]:
-        """As a pass remembers them."""
+        """Return the current bucket profiles in the format stored in the pass state."""
         return {f"{_BUCKET}{bucket_id}": profile for bucket_id, profile in (await self._read()).items()}
 
     async def carry(self, lease: HeldLease, before: Mapping[str, str], now: Mapping[str, str]) -> None:
-        """Marks what the buckets have whose profile is another one `now`. Raises `LeaseLostError`."""
+        """Mark the blobs of each bucket whose profile differs between `before` and `now`. Raises `LeaseLostError`."""
         for name in sorted(before.keys() | now.keys()):
             if name.startswith(_BUCKET) and before.get(name) != now.get(name):
                 profile = parse_profile(now[name]) if name in now else None

@@ -1,4 +1,4 @@
-"""Counts for the metrics which shards wait for repair. Must not know: who looks at the metrics."""
+"""Publishes the number of shards awaiting repair as metrics."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ EVERY_SECONDS = 15.0
 
 
 class WaitingShards(Protocol):
-    """`dataplane.metadata.redundancy.repair_rows` has it."""
+    """The counts of shards awaiting repair, implemented by `dataplane.metadata.redundancy.repair_rows`."""
 
     async def waiting_shards(self) -> Mapping[RepairReason, int]: ...
 

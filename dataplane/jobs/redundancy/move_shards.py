@@ -1,8 +1,8 @@
-"""Finds the shards that must leave their stores: of stores that are removed, and of those that are away for long.
+"""Finds the shards that must move off stores that are being removed or have been unavailable for a long time.
 
-A pass over the rows of all blobs, repeated while such a store has shards. Each shard with somewhere to go is reported
-for repair, which moves it; one that has not is counted, and found again when a store is added. A store on which a
-whole pass found nothing is done with. Must not know: files, tables, how shards are moved.
+A pass scans all blob rows and repeats while such stores hold shards. A shard that has a possible destination is
+reported for repair, which moves it. Other shards are counted, and can move once a store is added. A leaving store is
+empty when a complete pass finds nothing on it.
 """
 
 from __future__ import annotations
@@ -23,41 +23,41 @@ from dataplane.tasks.registry import PeriodicJob
 logger = logging.getLogger(__name__)
 
 MOVES = "moves"
-"""Name of the lease and the pass: one for the whole region."""
+"""The name of the region-wide pass and its lease."""
 
 LOOK_EVERY_SECONDS = 5.0
 BLOBS_AT_ONCE = 2000
 AGAIN_SECONDS = 5.0
-"""After a pass that found shards, or that began too early to be the last one; at least."""
+"""The minimum delay after a pass that found shards, or that started too early to be the final one."""
 AGAIN_FACTOR = 5.0
-"""A pass over very many blobs is followed by a rest so many times as long."""
+"""The delay before repeating a long pass, as a multiple of its duration."""
 INTERVAL_SECONDS = 6 * 3600.0
-"""Where nothing was found: a write that took very long may still bring one."""
+"""The delay after a pass that found nothing. A very slow write could still add a shard later."""
 SETTLE_SECONDS = 10.0
-"""So long after a store began to leave every process has heard of it and places no new shard there."""
+"""The time needed for all processes to stop placing new shards on a store that has started leaving."""
 
 MAX_WAITING_REPAIRS = 20_000
-"""Above this the pass slows down: the queue need not hold all that is on a store."""
+"""The repair queue length at which the pass slows down, to avoid queuing a whole store at once."""
 ROOM_WAIT_SECONDS = 30.0
-"""How long a page waits for room, at most: repairs that cannot be done must not hold it up for ever."""
+"""The maximum wait per page for space in the queue, so that stuck repairs cannot block the pass forever."""
 ROOM_LOOK_SECONDS = 1.0
 
 _STUCK = "stuck"
 
 
 class MoveRows(Protocol):
-    """`dataplane.metadata.redundancy.repair_rows` has them."""
+    """The query for blobs by store, implemented by `dataplane.metadata.redundancy.repair_rows`."""
 
     async def blobs_on(self, stores: Collection[int], after: UUID | None, limit: int) -> BlobPage:
-        """Of the next `limit` living blobs those with a shard on one of `stores`."""
+        """Scan the next `limit` live blobs and return those with a shard on any of `stores`."""
         ...
 
 
 class WaitingRepairs(Protocol):
-    """`dataplane.metadata.redundancy.sweep_rows` has it."""
+    """The query for the repair queue's length, implemented by `dataplane.metadata.redundancy.sweep_rows`."""
 
     async def waiting_repairs(self, limit: int) -> int:
-        """How many repairs wait; counts no further than `limit`."""
+        """Return the number of queued repairs, capped at `limit`."""
         ...
 
 
@@ -67,7 +67,7 @@ class BlobPage(Protocol):
 
     @property
     def last(self) -> UUID | None:
-        """Where the next page begins; None: this was the last one."""
+        """The cursor for the next page, or None at the end."""
         ...
 
 
@@ -76,7 +76,11 @@ class Writable(Protocol):
 
 
 class MoveShards:
-    """One per process; the pass runs in one of them. `on_empty` is told of a store that was leaving and is empty."""
+    """The job that evacuates stores.
+
+    Each process has an instance, but only one runs the pass at a time. `on_empty` is called when a leaving store is
+    empty.
+    """
 
     def __init__(
         self,
@@ -190,7 +194,7 @@ class MoveShards:
         return max(AGAIN_SECONDS, AGAIN_FACTOR * (self._passes.now() - began))
 
     def _tell(self, counts: Mapping[str, int]) -> None:
-        """What is no longer there is 0, not what it was."""
+        """Publish the remaining shard counts as metrics, resetting those that no longer appear to 0."""
         found: dict[tuple[int, str], int] = {}
         for name, count in counts.items():
             number, _, stuck = name.partition("/")

@@ -1,10 +1,11 @@
-"""Brings blobs to where and how they would lie if they were written now, after stores were added or came back.
+"""Gives existing blobs the placement and profile that they would get if written now.
 
-A pass over the rows of all blobs, begun when the stores that take shards have changed, or what buckets ask for, and
-resumed where it was. A blob for which there is a better profile by now is coded anew (`recode.py`). Of the
-others the shards move that would lie elsewhere, until all stores fill alike: a shard is copied, read back, and durable
-in its new place before the row names it; then the old file goes. Blobs without a spare shard are not moved: readers
-under way would miss the old file. Must not know: files, tables.
+A resumable pass over all blob rows starts when the writable stores or the bucket profiles change. Blobs for which a
+better profile is available are re-encoded (`recode.py`). For the others, misplaced shards are moved so that stores fill
+evenly.
+
+A moved shard is copied, made durable and verified before the row is updated, and the old file is deleted last. Blobs
+without parity are not moved, because reads in progress would fail without the old file.
 """
 
 from __future__ import annotations
@@ -35,22 +36,25 @@ from dataplane.transport.base import ShardFailure, ShardTransport
 logger = logging.getLogger(__name__)
 
 PROFILE = "profile"
-"""What the pass remembers beside the stores: the best profile for them."""
+"""The key in the pass state that records the best profile for the current stores."""
 
 LOOK_EVERY_SECONDS = 5.0
 REST_SECONDS = 15.0
-"""As `PeriodicJob` has it. Stores that have just changed are left alone for a while, which no row tells the end of."""
+"""The job's `PeriodicJob.rest_seconds`.
+
+It must keep polling, because no database change marks the end of the settling period.
+"""
 SETTLE_SECONDS = 60.0
-"""The stores must have been the same for so long: one that only restarts moves nothing."""
+"""The time for which the stores must be unchanged before a pass starts, so that a restart moves nothing."""
 BLOBS_AT_ONCE = 500
 CONCURRENCY = 4
-"""Blobs moved at a time; the bandwidth is bounded by the throttle."""
+"""The number of blobs moved concurrently. The throttle limits the bandwidth."""
 AGAIN_SECONDS = 3600.0
-"""After a pass that had to leave some."""
+"""The delay before repeating a pass that left some blobs unfinished."""
 INTERVAL_SECONDS = 30 * 86400.0
-"""Where the stores stay the same."""
+"""The interval between passes while the stores are unchanged."""
 SHORT_SECONDS = 600.0
-"""After a store was away for a moment, and writes had to do without: at least so long lies between two such passes."""
+"""The minimum interval between passes triggered by brief store outages, during which writes used fewer stores."""
 
 
 class KnownBlob(Protocol):
@@ -62,23 +66,23 @@ class KnownBlob(Protocol):
 
 
 class BlobPages(Protocol):
-    """`dataplane.metadata.redundancy.sweep_rows` has it."""
+    """The paginated listing of blobs, implemented by `dataplane.metadata.redundancy.sweep_rows`."""
 
     async def page(self, after: UUID | None, limit: int) -> Sequence[KnownBlob]: ...
 
 
 class ShardPlaces(Protocol):
-    """`dataplane.metadata.redundancy.repair_rows` has it."""
+    """The storage of shard locations, implemented by `dataplane.metadata.redundancy.repair_rows`."""
 
     async def move_shards(self, blob: BlobRecord, stores: Sequence[int]) -> bool:
-        """False where the row is no longer as `blob` has it."""
+        """Record new stores for a blob's shards. Return False if the row no longer matches `blob`."""
         ...
 
 
 class Rebalance:
-    """One per process; the pass runs in one of them. `wanted` may be changed at any time.
+    """The rebalancing job. Each process has an instance, but only one runs the pass at a time.
 
-    Without `recode` every blob keeps its profile.
+    `wanted` enables the job and can be changed at any time. Without `recode`, blobs keep their profiles.
     """
 
     def __init__(
@@ -108,13 +112,13 @@ class Rebalance:
         self._seen: dict[str, str] = {}
         self._seen_since = 0.0
         self._short_at = 0.0
-        """When a store that takes shards was last found not to, in Unix seconds."""
+        """The last time, in Unix seconds, that a store expected to be writable was not."""
 
     def periodic_job(self) -> PeriodicJob:
         return PeriodicJob(REBALANCE, self.run, LOOK_EVERY_SECONDS, REST_SECONDS)
 
     async def run(self) -> None:
-        """Begins a pass where the stores have changed, or goes on with it."""
+        """Start a pass if the stores have changed, or resume the current one."""
         stores = self._stores()
         await self._look_for_gaps(stores)
         if len(stores) < 2:
@@ -148,7 +152,7 @@ class Rebalance:
             self._short_at = self._passes.now()
 
     def _was_short(self, state: PassState) -> bool:
-        """Whether what was written since the last pass may lack stores that are there now."""
+        """Return whether blobs written since the last pass may have missed stores that are now available again."""
         if self._recode is None or state.last is None or state.last.began > self._short_at:
             return False
         now = self._passes.now()
@@ -198,7 +202,7 @@ class Rebalance:
             raise
 
     async def _move(self, blob: BlobRecord, better: Mapping[int, int]) -> int:
-        """How many of the shards have moved. One that cannot is left where it is."""
+        """Move shards to better stores and return how many moved. Shards that cannot be moved stay in place."""
         roomy = {store.number for store in await self._transport.writable(Stripes.of(blob).shard_bytes)}
         moved = {}
         for index, number in better.items():

@@ -1,9 +1,10 @@
-"""One blob coded anew, by a better profile than it was written with: when stores have come since, or are back.
+"""Re-encodes a blob with a better erasure profile after stores have been added or have returned.
 
-The new shards are written beside the old ones, under an id of their own, read back whole, and only then named by the
-blob's row, which changes in one transaction under the lease of the pass. The old shards are left to a DeleteObject
-task, whose grace is for reads under way. Killed anywhere, a blob has its old shards or its new ones, and all of them;
-what no row names is the orphan sweep's. Must not know: which blobs, tables.
+The new shards are written under a new ID and fully verified. One transaction, fenced by the pass's lease, then points
+the blob's row to them. A DeleteObject task removes the old shards after a grace period for reads in progress.
+
+After a crash at any point, the blob has a complete set of either old or new shards. The orphan sweep removes
+unreferenced files.
 """
 
 from __future__ import annotations
@@ -35,19 +36,25 @@ from dataplane.transport.base import ShardFailure, ShardTransport
 logger = logging.getLogger(__name__)
 
 SPARE_BYTES = 1 << 30
-"""Stays free on each store: a blob lies there twice until the old shards are gone, and requests need room meanwhile."""
+"""The space to leave free on each store.
+
+A blob is stored twice until its old shards are deleted, and requests need space in the meantime.
+"""
 
 
 class RecodeTable(Protocol):
-    """`dataplane.metadata.redundancy.recode_rows` has it."""
+    """The storage for re-encoding results, implemented by `dataplane.metadata.redundancy.recode_rows`."""
 
     async def change_shards(self, lease: HeldLease, old: BlobRecord, new: BlobRecord) -> bool:
-        """False where the row is no longer as `old` has it. Raises `LeaseLostError`, `OperationAborted`."""
+        """Point a blob's row to its new shards.
+
+        Return False if the row no longer matches `old`. Raises `LeaseLostError` or `OperationAborted`.
+        """
         ...
 
 
 class Recode:
-    """One per process."""
+    """The blob re-encoder. Each process has one instance."""
 
     def __init__(
         self,
@@ -59,7 +66,7 @@ class Recode:
         floor: Profile | None = None,
         spare_bytes: int = SPARE_BYTES,
     ) -> None:
-        """`envelope` proves that the bytes are right before they are coded anew; `floor` is the region's."""
+        """Create the re-encoder. `envelope` verifies data before encoding; `floor` is the region's minimum profile."""
         self._rows = rows
         self._transport = transport
         self._envelope = envelope
@@ -70,15 +77,18 @@ class Recode:
         self._known: dict[Profile | None, tuple[list[Profile], int]] = {}
 
     def fitting(self, stores: Sequence[StoreRecord]) -> list[Profile]:
-        """What blobs would be written with on these stores, best first, where their buckets ask for nothing else."""
+        """Return the default profiles that fit these stores, best first."""
         return self._fitting(stores, None)[0]
 
     def better(self, blob: BlobRecord, stores: Sequence[StoreRecord]) -> list[Profile]:
-        """What the blob may be coded anew with, best first; empty where it is to stay as it is."""
+        """Return the profiles that would improve the blob, best first, or an empty list if there are none."""
         return better_profiles(blob.profile, *self._fitting(stores, blob.wanted_profile))
 
     def _fitting(self, stores: Sequence[StoreRecord], wanted: Profile | None) -> tuple[list[Profile], int]:
-        """And how many domains there are. A pass asks for millions of blobs with the same list of stores."""
+        """Return the fitting profiles and the number of failure domains.
+
+        The result is cached, because a pass checks millions of blobs against the same stores.
+        """
         if stores is not self._stores:
             self._stores, self._known = stores, {}
         if wanted not in self._known:
@@ -89,9 +99,9 @@ class Recode:
     async def run(
         self, lease: HeldLease, blob: BlobRecord, profiles: Sequence[Profile], stores: Collection[StoreRecord]
     ) -> bool:
-        """By the first of `profiles` for which enough of `stores` have room; False where the blob has stayed as it was.
+        """Re-encode a blob with the first profile for which enough stores have space, and return whether it changed.
 
-        Raises `LeaseLostError`, `MetadataUnavailable`.
+        Raises `LeaseLostError` or `MetadataUnavailable`.
         """
         new = await self._placed(replace(blob, coded_as=recoded_id(blob.id)), profiles, stores)
         if new is None:
@@ -114,7 +124,7 @@ class Recode:
     async def _placed(
         self, new: BlobRecord, profiles: Sequence[Profile], stores: Collection[StoreRecord]
     ) -> BlobRecord | None:
-        """With its profile and stores; None where too few have room."""
+        """Return the blob with a profile and stores assigned, or None if too few stores have space."""
         wanted = {store.number for store in stores}
         for profile in profiles:
             new = replace(new, profile=profile)
@@ -126,7 +136,10 @@ class Recode:
         return None
 
     def _proof(self, blob: BlobRecord) -> Proof:
-        """Raises `BrokenSeal`: what is wrong must not lose the shards from which it might still be mended."""
+        """Return a function that verifies the blob's segments and raises `BrokenSeal` on corruption.
+
+        Corrupt data must not replace the shards from which it might still be recovered.
+        """
         stripes = Stripes.of(blob)
         if blob.encryption is not None:
             cipher = self._envelope.cipher(blob.encryption, blob.id.bytes)
@@ -145,7 +158,7 @@ class Recode:
         return hash_segment
 
     async def _is_whole(self, new: BlobRecord) -> bool:
-        """Reads back what was written."""
+        """Read back all new shards and return whether they are intact."""
         for index in range(new.profile.shards):
             finding = await inspect_shard(self._transport, new, index, full=True, pace=self._throttle.pace)
             if finding.state is not ShardState.GOOD:

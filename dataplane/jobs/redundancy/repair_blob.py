@@ -1,9 +1,8 @@
-"""RepairBlob: looks at every shard of a blob and rebuilds what is lost, bad or on a store that goes, from the others.
+"""Inspects every shard of a blob and rebuilds those that are missing, corrupt or on a leaving store.
 
-It believes nothing it is told: the shards that were reported are read whole, the others looked at, and what it wrote is
-read again before it counts. A shard that moves is durable in its new place before the row names it, and the old file
-goes after that. Nothing is ever removed that could be the last copy. Idempotent; a blob that dies is left alone.
-Must not know: who reported the damage, how tasks are claimed.
+Damage reports are not trusted. Reported shards are read in full, the others get a quick check, and rebuilt shards are
+verified. A moved shard is durable before the row refers to it, and the old file is deleted afterwards. A file that
+could be the last copy is never removed. The task is idempotent and skips deleted blobs.
 """
 
 from __future__ import annotations
@@ -34,18 +33,18 @@ logger = logging.getLogger(__name__)
 KIND = "RepairBlob"
 
 CONCURRENCY = 4
-"""Small blobs wait for syncs most of the time; the bandwidth is bounded by the throttle."""
+"""The number of concurrent repairs. Small blobs mostly wait for syncs, and the throttle limits the bandwidth."""
 
 MAX_ROUNDS = 4
-"""A round that met damage nobody had reported, or lost a race for the row, is followed by another one."""
+"""The maximum number of rounds per attempt. A round is repeated if it finds new damage or loses a race for the row."""
 
 LONGEST_SECONDS = 3600.0
 SLOWEST_BLOB_BYTES = 20 << 30
-"""What is read, written and read again for the largest part there may be."""
+"""The total I/O needed to read, write and verify the largest possible part."""
 
 
 class RepairTable(Protocol):
-    """`dataplane.metadata.redundancy.repair_rows` has them."""
+    """The blob queries used by repair, implemented by `dataplane.metadata.redundancy.repair_rows`."""
 
     async def living_blob(self, blob_id: UUID) -> BlobRecord | None: ...
 
@@ -53,13 +52,19 @@ class RepairTable(Protocol):
 
 
 class RepairIncomplete(FailedWithPriority):
-    """Shards are left as they were; the task is tried again. `str()` says which and why, and the priority says how
-    many more shards the blob can lose now: who reported them saw only some of those that are lost."""
+    """Some shards could not be repaired, so the task will be retried.
+
+    The message lists the shards and reasons. The priority is the number of further shards that the blob can lose, which
+    the original report may have overestimated.
+    """
 
 
 class RepairBlob:
-    """One per process. `conditions` are the stores of the region as they are known now. `wanted` may be changed at any
-    time."""
+    """The per-process handler for repair tasks.
+
+    `conditions` returns the current state of the region's stores. `wanted` enables repairs and can be changed at any
+    time.
+    """
 
     def __init__(
         self,
@@ -71,7 +76,7 @@ class RepairBlob:
         bytes_per_second: float,
         on_missing: Callable[[int], None] = lambda _store: None,
     ) -> None:
-        """`on_missing` gets the number of each store that turns out to lack a shard that it once had."""
+        """Create the handler. `on_missing` is called with the number of each store that has lost a shard."""
         self._on_missing = on_missing
         self._rows = rows
         self._transport = transport
@@ -92,7 +97,10 @@ class RepairBlob:
         )
 
     async def run(self, payload: Payload) -> None:
-        """`payload`: {"blob_id": ..., "shards": {"<index>": "<reason>"}}. Raises `RepairIncomplete`."""
+        """Repair the blob in the payload {"blob_id": ..., "shards": {"<index>": "<reason>"}}.
+
+        Raises `RepairIncomplete` if any shard remains unrepaired.
+        """
         blob_id, suspects = UUID(payload["blob_id"]), _named(payload.get("shards"))
         unwritten = _unwritten(payload.get("shards"))
         for _ in range(MAX_ROUNDS):
@@ -130,7 +138,7 @@ class RepairBlob:
 
 
 class _Round:
-    """One look at a blob and what it leads to."""
+    """One cycle of inspecting a blob and rebuilding its shards."""
 
     def __init__(self, owner: RepairBlob, blob: BlobRecord, suspects: frozenset[int]) -> None:
         self._owner = owner
@@ -139,12 +147,12 @@ class _Round:
         self._plan = RepairPlan()
         self._found: dict[int, ShardFinding] = {}
         self.met: set[int] = set()
-        """Shards that turned out bad while others were rebuilt from them."""
+        """The shards found to be damaged while they were read to rebuild others."""
         self.again = False
 
     @property
     def missing(self) -> set[int]:
-        """Return the shards that are not on their store although the store answers."""
+        """The shards that are absent from a store that is responding."""
         return {index for index, finding in self._found.items() if finding.state is ShardState.MISSING}
 
     async def run(self) -> None:
@@ -160,7 +168,7 @@ class _Round:
         self.again = self.again or bool(self.met - self._suspects)
 
     def finish(self) -> None:
-        """Raises `RepairIncomplete` where something is left to do."""
+        """Raise `RepairIncomplete` if any shard remains unrepaired."""
         unmet = self._plan.unmet
         if not unmet:
             return
@@ -216,7 +224,7 @@ class _Round:
         await self._verify({index: number for index, number in targets.items() if index not in rebuilt.failures})
 
     async def _verify(self, written: Mapping[int, int]) -> None:
-        """Reads what was written; what is good counts, and the row learns of it where it has moved."""
+        """Verify the rebuilt shards, and record the new locations of the good ones that moved."""
         blob = self._blob
         placed = replace(blob, stores=_with(blob.stores, written))
         moved: dict[int, int] = {}
@@ -251,7 +259,7 @@ class _Round:
         await self._remove_old(moved)
 
     async def _remove_old(self, moved: Mapping[int, int]) -> None:
-        """The files that the row does not name any more. What is not removed here is an orphan, and the sweep's."""
+        """Delete the old files of moved shards when it is safe. The orphan sweep removes any that remain."""
         blob = self._blob
         still_there = sum(
             finding.state is ShardState.GOOD for index, finding in self._found.items() if index not in moved
@@ -280,7 +288,7 @@ def _unwritten(shards: object) -> frozenset[int]:
 
 
 def _named(shards: object) -> frozenset[int]:
-    """The shards that a task names because of their contents; those that only move need not be read whole."""
+    """Return the reported shards that need a full read, which excludes those that only have to move."""
     if not isinstance(shards, Mapping):
         return frozenset()
     quick = {RepairReason.MOVED, RepairReason.UNREACHABLE}

@@ -1,8 +1,8 @@
-"""What is to be done about each shard of a blob, from what was found and what the stores are. Pure.
+"""Plans the repair of a blob from the state of its shards and stores.
 
-A shard that is lost or bad is rebuilt where it was, if its store works and has room, else on another store. One whose
-store is leaving, or has been away for long, goes to another store. Another store is one that holds no shard of the
-blob; where there is none, the shard stays as it is: two shards on one store would only look like redundancy.
+A missing or corrupt shard is rebuilt in place if its store works and has space, and on another store otherwise. A shard
+also moves if its store is leaving or has been unavailable for a long time. The destination must hold no shard of the
+same blob, since that would add no redundancy. If there is no such store, the shard is left unchanged.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from dataplane.shards.inspect import ShardState
 
 
 class Unmet(enum.StrEnum):
-    """Why a shard is left as it is; the label of a metric."""
+    """The reason why a shard was not repaired. The values are metric labels."""
 
     TOO_FEW_GOOD = "too_few_good"
     NO_PLACE = "no_place"
@@ -32,7 +32,7 @@ class Unmet(enum.StrEnum):
 class RepairPlan:
     in_place: list[int] = field(default_factory=list)
     moves: dict[int, int] = field(default_factory=dict)
-    """Shard to the number of its new store."""
+    """The destination store numbers, by shard index."""
     unmet: dict[int, Unmet] = field(default_factory=dict)
 
     def targets(self, blob: BlobRecord) -> dict[int, int]:
@@ -45,7 +45,7 @@ def plan_repair(
     conditions: Mapping[int, StoreCondition],
     roomy: Sequence[StoreRecord],
 ) -> RepairPlan:
-    """`found`: the state of each shard; `roomy`: the stores that work and have room for one of its shards."""
+    """Return a repair plan. `found` has each shard's state, and `roomy` lists the working stores with enough space."""
     plan = RepairPlan()
     usable = {store.number: store for store in roomy if _takes_shards(conditions.get(store.number))}
     homeless: list[int] = []
@@ -73,7 +73,7 @@ def plan_repair(
 
 
 def has_place(blob: BlobRecord, usable: Collection[int]) -> bool:
-    """Whether one of the stores `usable` holds no shard of the blob."""
+    """Return whether any of the `usable` stores holds no shard of the blob."""
     return any(number not in blob.stores for number in usable)
 
 

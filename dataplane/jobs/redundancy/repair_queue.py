@@ -1,8 +1,7 @@
-"""Where damage is reported: shards that a read, a scrub or a sweep found missing or wrong, on their way to the tasks.
+"""Buffers reports of missing or corrupt shards from reads, scrubs and sweeps, and turns them into repair tasks.
 
-Reporting never blocks and never fails: reports are merged by blob, bounded, and written in batches a moment later by a
-task that exists only while there is something to write. What is dropped is found again by the next sweep.
-Must not know: how shards are rebuilt, tables.
+Reporting never blocks or fails. Reports are merged by blob in a bounded buffer, and written in batches by an asyncio
+task that runs only while the buffer is not empty. The next sweep rediscovers any dropped reports.
 """
 
 from __future__ import annotations
@@ -24,29 +23,29 @@ from dataplane.erasure.profile import MAX_SHARDS
 logger = logging.getLogger(__name__)
 
 MAX_BLOBS = 10_000
-"""Waiting to be written; about 4 MiB."""
+"""The maximum number of buffered blobs, which take about 4 MiB."""
 BATCH_BLOBS = 500
 GATHER_SECONDS = 0.1
-"""How long the first report waits for others: a read finds several bad shards of one blob."""
+"""The time that the first report waits for more, since a read often finds several bad shards in one blob."""
 REMEMBER_SECONDS = 10.0
-"""A shard that was just reported is not reported again: a hot object is read many times before it is repaired."""
+"""The time for which duplicate reports are ignored, since a hot object is read many times before its repair."""
 RETRY_SECONDS = 2.0
 CLOSE_SECONDS = 2.0
 
 
 @dataclass(frozen=True, slots=True)
 class RepairRequest:
-    """Shards of one blob to look at and rebuild. A lower `priority` is served first."""
+    """A request to inspect and rebuild shards of one blob. Lower `priority` values are served first."""
 
     blob_id: UUID
     shards: Mapping[int, RepairReason]
     priority: int
-    """How many more shards the blob can lose, as far as the reporter knows."""
+    """The number of further shards that the blob can lose, according to the reporter."""
 
 
 class RepairSink(Protocol):
     async def request_repairs(self, requests: Sequence[RepairRequest]) -> None:
-        """Makes the requests durable, merged with those that wait already."""
+        """Store the requests durably, merging them with those already queued."""
         ...
 
 
@@ -59,7 +58,7 @@ class _Pending:
 
 
 class RepairQueue:
-    """One per process, used on its event loop."""
+    """The per-process buffer of damage reports. It must be used on the process's event loop."""
 
     def __init__(
         self,
@@ -71,7 +70,7 @@ class RepairQueue:
         retry_seconds: float = RETRY_SECONDS,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
-        """`remember_seconds` 0 is for sweeps, which see each shard once."""
+        """Create the buffer. Sweeps visit each shard once, so they set `remember_seconds` to 0."""
         self._sink = sink
         self._max_blobs = max_blobs
         self._gather_seconds = gather_seconds
@@ -86,11 +85,11 @@ class RepairQueue:
 
     @property
     def waiting(self) -> int:
-        """Blobs with reports that are not written yet."""
+        """The number of blobs whose reports have not been written yet."""
         return len(self._pending)
 
     def report(self, blob_id: UUID, index: int, reason: RepairReason, *, parity: int = 0) -> None:
-        """Shard `index` of a blob is lost or bad. `parity`: how many losses the blob's profile survives."""
+        """Report a missing or corrupt shard. `parity` is the number of losses that the blob's profile tolerates."""
         if self._just_reported(blob_id, index):
             return
         known = self._pending.get(blob_id)
@@ -106,13 +105,13 @@ class RepairQueue:
             self._sender = asyncio.get_running_loop().create_task(self._send_all(), name="repair reports")
 
     async def flush(self) -> None:
-        """Returns when all that was reported so far is durable. Raises what the sink raises; nothing is forgotten."""
+        """Write all buffered reports durably. If the sink fails, its error propagates and the reports stay buffered."""
         async with self._sending:
             for _ in range(-(-len(self._pending) // BATCH_BLOBS)):
                 await self._send_batch()
 
     async def close(self) -> None:
-        """Writes what is left if that goes at once; what does not is found again by a sweep."""
+        """Flush with a short timeout and close the buffer. A sweep rediscovers any reports that were not written."""
         self._closed = True
         if self._sender is not None:
             self._sender.cancel()
@@ -150,7 +149,7 @@ class RepairQueue:
             raise
 
     def _spares(self, blob_id: UUID, reported: _Pending) -> int:
-        """What was reported of the blob a moment ago counts too."""
+        """Return how many more shards the blob can lose, counting both buffered and recent reports."""
         lost = sum(index in reported.shards or (blob_id, index) in self._reported for index in range(MAX_SHARDS))
         return max(0, reported.parity - lost)
 

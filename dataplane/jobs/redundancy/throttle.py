@@ -1,4 +1,4 @@
-"""A rate that several jobs of a process share, as something to await. Must not know: what the bytes are."""
+"""An asynchronous bandwidth limit shared by the jobs in a process."""
 
 from __future__ import annotations
 
@@ -9,7 +9,10 @@ from dataplane.token_bucket import TokenBucket
 
 
 class Throttle:
-    """`bytes_per_second` may change at any time; who waits already is not called back."""
+    """A token bucket rate limiter.
+
+    The rate can change at any time, without affecting callers that are already waiting.
+    """
 
     def __init__(self, bytes_per_second: float, *, clock: Clock = SYSTEM_CLOCK) -> None:
         self._clock = clock
@@ -19,7 +22,7 @@ class Throttle:
         self._bucket.set_rate(bytes_per_second, self._clock.monotonic())
 
     async def pace(self, count: int) -> None:
-        """Returns when `count` more bytes may be moved."""
+        """Wait until `count` more bytes may be transferred."""
         wait_seconds = self._bucket.take(count, self._clock.monotonic())
         if wait_seconds > 0:
             await asyncio.sleep(wait_seconds)

@@ -1,1 +1,1 @@
-"""Scans over whole stores: scrubs, orphans, losses."""
+"""Background scans of whole stores that find corrupt shards, orphan files and missing shards."""

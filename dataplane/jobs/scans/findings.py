@@ -1,4 +1,4 @@
-"""What scrubs and sweeps share: rows as they ask for them, and where they report what they find. Names only."""
+"""The protocols through which scrubs and sweeps look up blobs and report damage."""
 
 from __future__ import annotations
 
@@ -13,34 +13,34 @@ REASONS: Mapping[ShardState, RepairReason] = {
     ShardState.MISSING: RepairReason.MISSING,
     ShardState.CORRUPT: RepairReason.CORRUPT,
 }
-"""What is reported. Of a shard that is out of reach nothing is known."""
+"""The repair reason for each reportable shard state. Unreachable shards are not reported, since they may be intact."""
 
 
 class KnownBlob(Protocol):
-    """A blob's row; `dataplane.metadata.redundancy.sweep_rows` makes them."""
+    """A blob row, as returned by `dataplane.metadata.redundancy.sweep_rows`."""
 
     @property
     def blob(self) -> BlobRecord: ...
 
     @property
     def refs(self) -> int:
-        """0: its shards are on their way out."""
+        """The reference count. At 0, the blob's shards are awaiting deletion."""
         ...
 
     def names(self, store: int, index: int) -> bool:
-        """Whether shard `index` belongs on that store."""
+        """Return whether shard `index` belongs on the given store."""
         ...
 
 
 class BlobRows(Protocol):
     async def blobs(self, shards_ids: Sequence[UUID]) -> Mapping[UUID, KnownBlob]:
-        """The rows whose shard files carry these ids, by them."""
+        """Return the blob rows for the given shard file IDs, keyed by those IDs."""
         ...
 
 
 class Reports(Protocol):
-    """`dataplane.jobs.redundancy.repair_queue.RepairQueue`."""
+    """A recipient of damage reports, implemented by `dataplane.jobs.redundancy.repair_queue.RepairQueue`."""
 
     def report(self, blob_id: UUID, index: int, reason: RepairReason, *, parity: int = 0) -> None:
-        """Never blocks, never fails."""
+        """Report a damaged shard. This never blocks or fails."""
         ...

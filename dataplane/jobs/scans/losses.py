@@ -1,11 +1,11 @@
-"""Loss sweep: the other way round, from rows to files: every shard that a row names is looked for on its store.
+"""The loss sweep, which checks that every shard referenced by a blob row exists on its store.
 
-Existence and length only, which costs a look at the inode; content is the scrub's. It finds what no walk over files
-can: shards that are gone, and above all a drive that was replaced by an empty one. So it also runs at once when a store
-is new, or its directories were made anew, or it was away.
-A store that cannot be reached proves nothing: its shards are counted and not reported. Blobs that nothing refers to and
-that have no task to delete them get one.
-Must not know: tables, how shards are repaired.
+It checks only existence and length, at the cost of an inode lookup; the scrub checks content. Unlike a walk over files,
+it finds shards that have disappeared, especially after a drive was replaced by an empty one. It therefore also runs
+immediately when a store is added, is recreated or returns from an outage.
+
+Shards on an unreachable store are counted but not reported. The sweep also queues the deletion of unreferenced blobs
+that have no deletion task.
 """
 
 from __future__ import annotations
@@ -31,38 +31,41 @@ logger = logging.getLogger(__name__)
 BLOBS_AT_ONCE = 100
 
 AGAIN_SECONDS = 300.0
-"""After a sweep that found something: it shows whether the repair is done."""
+"""The delay before repeating a sweep that found damage, to confirm the repair."""
 
 MAX_WAITING_REPAIRS = 50_000
-"""Above this the sweep slows down: an empty drive must not fill the queue with all of its shards at once."""
+"""The repair queue length at which the sweep slows down, so that an empty drive does not flood the queue."""
 ROOM_WAIT_SECONDS = 30.0
-"""How long a page waits for room, at most: repairs that cannot be done must not hide other losses."""
+"""The maximum wait per page for space in the queue, so that stuck repairs cannot hide other losses."""
 ROOM_LOOK_SECONDS = 1.0
 
 AWAY_SECONDS = 60.0
-"""A store that did not answer is not asked again for this long: a drive that hangs would hang every page."""
+"""The time for which an unresponsive store is skipped, so that a hung drive does not stall every page."""
 
 
 class LossRows(BlobRows, Protocol):
     async def page(self, after: UUID | None, limit: int) -> Sequence[KnownBlob]:
-        """The next blobs by id."""
+        """Return the next page of blobs in ID order."""
         ...
 
     async def delete_again(self, blob_ids: Sequence[UUID]) -> int:
-        """A task for each blob without references that has none; how many lacked it."""
+        """Queue a deletion task for each unreferenced blob that lacks one, and return their number."""
         ...
 
     async def waiting_repairs(self, limit: int) -> int:
-        """How many repairs wait; counts no further than `limit`."""
+        """Return the number of queued repairs, capped at `limit`."""
         ...
 
 
 Marks = Callable[[], Awaitable[Mapping[int, str]]]
-"""By store number, what changes when the store is made anew, replaced, or comes and goes."""
+"""A function that returns a marker per store number.
+
+A marker changes when the store is recreated or replaced, or its availability changes.
+"""
 
 
 class LossSweep:
-    """Sweeps all stores that `transport` reaches."""
+    """The job that searches for missing shards on all stores reachable through `transport`."""
 
     def __init__(
         self,
@@ -86,7 +89,7 @@ class LossSweep:
         return PeriodicJob(LOSSES, self.run, min(LOOK_EVERY_SECONDS, self._interval_seconds))
 
     async def run(self) -> None:
-        """Begins a sweep where one is due, or goes on with it."""
+        """Start a sweep if one is due, or resume the current one."""
         marks = {str(number): mark for number, mark in (await self._marks()).items()}
 
         def due(state: PassState) -> bool:
@@ -119,7 +122,7 @@ class LossSweep:
 
 
 class LossSearch:
-    """One search for the shards that rows name: on all stores, or on `only_store`."""
+    """A single search for missing shards, on all stores or on `only_store`."""
 
     def __init__(
         self,
@@ -138,7 +141,7 @@ class LossSearch:
         self._away: dict[int, float] = {}
 
     async def run(self, progress: Progress) -> None:
-        """Continue the search from the place in `progress` to the last blob."""
+        """Continue the search from the checkpoint in `progress` to the last blob."""
         place = progress.state.place
         after = UUID(place) if place else None
         while page := await self._rows.page(after, BLOBS_AT_ONCE):
@@ -208,7 +211,7 @@ class LossSearch:
 
 
 def _changed(state: PassState, marks: Mapping[str, str]) -> bool:
-    """Stores of other nodes have marks in there too; theirs are not ours to judge."""
+    """Return whether any of `marks` differs from the saved state, ignoring the markers of other nodes' stores."""
     return any(state.about.get(store) != mark for store, mark in marks.items())
 
 

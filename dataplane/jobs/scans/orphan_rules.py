@@ -1,7 +1,4 @@
-"""What becomes of a file that does not belong where it lies. Pure: rows, times and the clock are handed in.
-
-Must not know: how files are found and removed.
-"""
+"""Classifies shard files that the database does not expect on their store."""
 
 from __future__ import annotations
 
@@ -17,37 +14,37 @@ LIMIT_FILES = 1000
 LIMIT_PERCENT = 10
 
 CLOCK_SKEW_SECONDS = 300.0
-"""By how much the clocks of a node and of the database may differ."""
+"""The tolerated difference between a node's clock and the database clock."""
 
 _UUID_TIME_SHIFT = 80
 
 
 @dataclass(slots=True)
 class Suspects:
-    """Files of one bunch that nobody may want."""
+    """The files in one batch that are candidates for removal."""
 
     unknown: list[FoundShard] = field(default_factory=list)
-    """Of blobs without a row."""
+    """The shards of blobs that have no row."""
     released: list[FoundShard] = field(default_factory=list)
-    """Of blobs that nothing refers to, on a store that their row does not name."""
+    """The shards of unreferenced blobs, found on a store that their row does not list for them."""
     misplaced: list[tuple[FoundShard, KnownBlob]] = field(default_factory=list)
-    """Of living blobs, whose row names another store for them."""
+    """The shards of live blobs whose rows assign them to another store."""
     left_alone: Counter[str] = field(default_factory=Counter)
-    """The others, by kind."""
+    """The number of files that are not candidates, by reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class OrphanRules:
-    """Of one store."""
+    """The rules for identifying orphan files on one store."""
 
     grace_seconds: float
     known_since: float
-    """When the store was registered, in Unix seconds of the database."""
+    """The store's registration time, in Unix seconds on the database clock."""
     limit_files: int = LIMIT_FILES
     limit_percent: float = LIMIT_PERCENT
 
     def too_many(self, orphans: int, files: int) -> bool:
-        """More than crashes leave: rather rows are gone that should be there."""
+        """Return whether there are more orphans than crashes could explain, which suggests lost database rows."""
         return orphans > self.limit_files and orphans * 100 > files * self.limit_percent
 
     def sort_out(
@@ -56,8 +53,11 @@ class OrphanRules:
         changed_at: Mapping[str, float | None],
         now: float,
     ) -> Suspects:
-        """`homeless` are shards whose rows, if any, do not name this store. `changed_at`: when their files changed
-        last; None for what is no file; those that are gone are not in there."""
+        """Classify `homeless`, the shards that have no row or whose row does not assign them to this store.
+
+        `changed_at` maps names to their last change times. It has None for entries that are not files, and omits files
+        that have disappeared.
+        """
         found = Suspects()
         for shard, row in homeless:
             if shard.name not in changed_at:
@@ -78,7 +78,10 @@ class OrphanRules:
         return found
 
     def is_foreign(self, blob_id: UUID) -> bool:
-        """Not written since the store is known here, as far as the id tells (its first 48 bits are milliseconds)."""
+        """Return whether a blob predates the store's registration, judging by the millisecond timestamp in its UUIDv7.
+
+        Other UUID versions always count as foreign.
+        """
         if blob_id.version != 7:
             return True
         return (blob_id.int >> _UUID_TIME_SHIFT) / 1000 < self.known_since - CLOCK_SKEW_SECONDS

@@ -1,26 +1,25 @@
-"""Orphan sweep: files of a store that belong to no living blob are removed, and nothing else ever is.
+"""The orphan sweep, which removes a store's shard files that belong to no live blob.
 
-A crash between a file and its row, a commit that failed unnoticed, a repair that moved a shard: all leave files that
-nobody would miss. What keeps a file from being taken for one of them by mistake:
+Orphans result from crashes between writing a file and its row, from failed commits, and from repairs that moved a
+shard. These safeguards prevent a needed file from being removed:
 
-- A write under way (PUT, a part, a repair on a new store) has its files before its row. Files that changed within the
-  grace are left alone; and since a writer may stand still for longer (a suspended machine), the blob's id is barred in
-  the database before its file goes (`metadata/redundancy/sweep_rows.py`): the late commit fails, it cannot refer to
-  what is gone. Copies and completed uploads refer to blobs that have rows.
-- A row that names another store for the shard (a repair moved it, or was about to): the file goes only when the shard
-  over there was just read and is good, and the row still says so.
-- A store from another deployment, or a database restored to a time before the store: its files are older than the
-  store is known here. They are counted and never removed. (A store of another region of this deployment is not even
-  registered.)
-- A database restored to an earlier time has lost the rows of all later files. Where it does not know of the last sweep
-  that the store itself remembers, or where more than 1,000 files and more than a tenth of a store look like orphans,
-  none is removed until an operator says so (`REMOVE_ORPHANS`).
-- `anvil recover` sets the same hold on every store (`held_state`).
-- Files that are no shards by their name are counted and left alone.
+- A write in progress (a PUT, a part or a repair) creates files before its row, so files changed within the grace period
+  are skipped. A writer can stall for longer, for example on a suspended machine, so the blob ID is barred in the
+  database before its file is removed (`metadata/redundancy/sweep_rows.py`). A late commit then fails. Copies and
+  completed uploads refer only to blobs that already have rows.
+- If the row assigns the shard to another store, the file is removed only after that store's copy has been verified and
+  the row has been checked again.
+- Files older than the store's registration are counted but never removed. They indicate a store from another
+  deployment, or a database restored to a time before the store existed. A store from another region cannot register at
+  all.
+- A database restored to an earlier time lacks the rows of newer files. If it has no record of the last sweep noted on
+  the store, or if more than 1,000 files and more than a tenth of the store appear orphaned, files without a row are
+  retained until an operator approves their removal (`REMOVE_ORPHANS`).
+- `anvil recover` places the same hold on every store (`held_state`).
+- Files whose names are not shard names are counted and skipped.
 - The files of metadata snapshots have no rows. They are neither counted nor removed.
 
-A pass counts first and removes in a second walk, so that the limit is known before anything goes.
-Must not know: tables, how shards are repaired.
+A pass counts in one walk and removes in a second, so that the limit is checked before anything is deleted.
 """
 
 from __future__ import annotations
@@ -52,12 +51,12 @@ Result = TypeVar("Result")
 NAMES_AT_ONCE = 1000
 
 AGAIN_SECONDS = 300.0
-"""After a pass that left a misplaced file: its shard may be repaired by then."""
+"""The delay after a pass that left a misplaced file, which allows time for its shard to be repaired."""
 
 MIN_BARRED_SECONDS = 60.0
 
 LEFT_BEHIND = ("young", "held", "foreign", "misplaced", "stuck", "strange")
-"""Why a file that belongs to no blob here was not removed; the label of a metric."""
+"""The reasons why an unexpected file was not removed. They are used as metric labels."""
 
 _REMOVING = "remove"
 _HOLDING = "holding"
@@ -66,12 +65,12 @@ _ROLLED_BACK = "rolled_back"
 
 class OrphanRows(BlobRows, Protocol):
     async def bar(self, blob_ids: Sequence[UUID], *, keep_seconds: float) -> frozenset[UUID]:
-        """Makes sure that blobs without a row never get one; those for which that was still possible."""
+        """Prevent blobs without a row from being committed later, and return the IDs that were barred in time."""
         ...
 
 
 def held_state() -> PassState:
-    """Return the state of a sweep that keeps all unknown files until an operator asks for their removal."""
+    """Return a sweep state that retains all unknown files until an operator requests their removal."""
     return PassState(about={_ROLLED_BACK: "yes"})
 
 
@@ -79,7 +78,7 @@ Visit = Callable[[Progress, str, Suspects], Awaitable[None]]
 
 
 class OrphanSweep:
-    """Sweeps one store of this node."""
+    """The job that removes orphan files from one of this node's stores."""
 
     def __init__(
         self,
@@ -110,7 +109,7 @@ class OrphanSweep:
         return store_pass_job(self._name, self.run, self._interval_seconds)
 
     async def run(self) -> None:
-        """Begins a pass where one is due, or goes on with it."""
+        """Start a pass if one is due, or resume the current one."""
         state = await self._passes.run(
             self._name, self._work, due=lambda state: state.due(self._passes.now(), self._interval_seconds)
         )
@@ -125,7 +124,10 @@ class OrphanSweep:
             metrics.ORPHAN_FILES.labels(self._label, kind).set(state.last.counts.get(kind, 0))
 
     async def _mark(self, state: PassState) -> None:
-        """After the row: the store never remembers a sweep that its database does not."""
+        """Record the last sweep on the store.
+
+        This follows the database update, so the store's record is never ahead.
+        """
         if state.last is None or self._marked == state.last.ended:
             return
         ended = state.last.ended
@@ -149,7 +151,10 @@ class OrphanSweep:
         return self._next_wanted(progress)
 
     async def _look_back(self, state: PassState) -> None:
-        """Is this the database that knows of the store's last sweep, or a later one? If not, it stays remembered."""
+        """Flag a database rollback in `state` if the store records a later sweep than the database does.
+
+        The flag persists across passes, and `REMOVE_ORPHANS` clears it.
+        """
         mark = await self._in_store(lambda: read_mark(self._store.path))
         if mark is not None and (state.last is None or state.last.ended < mark):
             state.about[_ROLLED_BACK] = "yes"
@@ -233,7 +238,7 @@ class OrphanSweep:
                 progress.count("misplaced")
 
     async def _is_good_elsewhere(self, shard: FoundShard, row: KnownBlob) -> bool:
-        """Whether the row's own shard was just read whole, and the row still says that it is the one."""
+        """Return whether the shard passes a full read on its assigned store, and the assignment is still unchanged."""
         finding = await inspect_shard(self._transport, row.blob, shard.index, full=True)
         if finding.state in REASONS:
             self._reports.report(row.blob.id, shard.index, REASONS[finding.state], parity=row.blob.profile.m)

@@ -1,15 +1,15 @@
-"""Names of the passes, which are also those of their leases. Apart from the passes, so that commands load none."""
+"""The names of scan passes and their leases, defined separately so that commands need not import the passes."""
 
 from __future__ import annotations
 
 from typing import Final
 
 LOSSES: Final = "losses"
-"""The one over the blobs on stores that cannot be reached; one for the whole region."""
+"""The name of the region-wide sweep for missing shards."""
 REBALANCE: Final = "rebalance"
-"""Likewise one for the region."""
+"""The name of the region-wide rebalance pass."""
 REMOVE_ORPHANS: Final = "remove_orphans"
-"""An option of the pass over orphans."""
+"""The orphan sweep option with which an operator approves the removal of held files."""
 
 
 def store_losses_name(store: int) -> str:

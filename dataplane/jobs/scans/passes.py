@@ -1,9 +1,8 @@
-"""Passes: long looks at everything, taken up again where they stood, after an interruption, a crash or a kill.
+"""Runs passes: long scans that resume from a checkpoint after an interruption or crash.
 
-A pass runs under a lease whose row keeps its state (`PassState`): the place it has reached, what it has counted, and
-how the last one ended. Every write of that state carries the lease's token, so a holder that was thought dead cannot
-set the place back. What was found before a place is durable before the place is.
-Must not know: what a pass looks at.
+A pass runs under a lease whose row stores its `PassState`: the checkpoint, the counters and the result of the previous
+run. Every write is fenced by the lease token, so a former holder cannot move the checkpoint back. Findings are made
+durable before the checkpoint that covers them.
 """
 
 from __future__ import annotations
@@ -22,63 +21,63 @@ from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
 logger = logging.getLogger(__name__)
 
 LOOK_EVERY_SECONDS = 10.0
-"""Whether a pass is due or was asked for."""
+"""The interval between checks for a due or requested pass."""
 
 SAVE_SECONDS = 2.0
-"""How much work a kill can undo, at most."""
+"""The interval between checkpoints, which bounds the work lost in a crash."""
 
 REQUEST_SECONDS = 10.0
-"""How long a request may hold the lease of a pass."""
+"""The maximum time for which a pass's lease is held in order to record a request."""
 
 
 class PassRows(LeaseTable, Protocol):
-    """`dataplane.metadata.tasks.lease_rows` has them."""
+    """The storage for leases and pass state, implemented by `dataplane.metadata.tasks.lease_rows`."""
 
     async def save_cursor(self, name: str, holder: str, token: int, cursor: Any) -> bool:
-        """False where the lease is over; nothing is saved then."""
+        """Save a pass's state. Return False, without saving, if the lease is no longer held."""
         ...
 
     async def read_cursor(self, name: str) -> Any:
-        """What was saved last, or None."""
+        """Return the last saved state, or None."""
         ...
 
 
 class PassInterrupted(Exception):
-    """The pass cannot go on now; it is taken up later at its place. `str()` says why."""
+    """The pass cannot continue now and will resume later from its checkpoint. The message gives the reason."""
 
 
 @dataclass(slots=True)
 class EndedPass:
-    """Times are Unix seconds."""
+    """The result of a completed pass. Times are in Unix seconds."""
 
     began: float
     ended: float
     counts: dict[str, int]
     again_seconds: float | None = None
-    """The next one is wanted so long after the end of this one, if that is sooner than the interval."""
+    """The requested delay from the end of this pass to the next, used if that is sooner than the regular interval."""
 
 
 @dataclass(slots=True)
 class PassState:
-    """What the row keeps."""
+    """The persistent state of a pass, stored in its lease row."""
 
     began: float | None = None
-    """Of the pass under way."""
+    """The start time of the current run, or None if no run is in progress."""
     phase: str = ""
     place: str = ""
-    """Everything up to and including it is done."""
+    """The checkpoint. Everything up to and including it has been processed."""
     counts: dict[str, int] = field(default_factory=dict)
     options: dict[str, bool] = field(default_factory=dict)
-    """Of the pass under way."""
+    """The options of the current run."""
     requested: dict[str, bool] | None = None
-    """A pass with these options was asked for."""
+    """The options of a requested run, or None if none is requested."""
     about: dict[str, str] = field(default_factory=dict)
-    """What the last pass knew of the stores."""
+    """The information about the stores that is carried from one run to the next."""
     last: EndedPass | None = None
 
     @classmethod
     def of(cls, cursor: Any) -> PassState:
-        """From `read_cursor`; what is not there is new."""
+        """Build the state from the result of `read_cursor`, using defaults for missing fields."""
         if not isinstance(cursor, dict):
             return cls()
         known = {name: cursor[name] for name in cls.__slots__ if name in cursor}
@@ -97,19 +96,19 @@ class PassState:
 
     @property
     def latest_counts(self) -> Mapping[str, int]:
-        """Of the pass under way, else of the last one."""
+        """The counters of the current run, or of the last run if none is in progress."""
         if self.began is not None or self.last is None:
             return self.counts
         return self.last.counts
 
 
 class Progress:
-    """The pass under way, for its work."""
+    """The handle through which a running pass records its counters and checkpoints."""
 
     def __init__(
         self, rows: PassRows, lease: HeldLease, state: PassState, settle: Callable[[], Awaitable[None]], clock: Clock
     ) -> None:
-        """`settle` makes durable what was found so far, and holds the pass up while others have yet to work it off."""
+        """Create the handle. `settle` makes the findings so far durable, and can block to apply backpressure."""
         self.state = state
         self.settle = settle
         self._rows = rows
@@ -122,7 +121,7 @@ class Progress:
             self.state.counts[what] = self.state.counts.get(what, 0) + number
 
     async def reached(self, place: str) -> None:
-        """All up to `place` is done. Saved every few seconds. Raises `LeaseLostError`."""
+        """Advance the checkpoint to `place`, saving it every few seconds. Raises `LeaseLostError`."""
         self.state.place = place
         if self._clock.monotonic() - self._saved_at >= SAVE_SECONDS:
             await self.save()
@@ -132,7 +131,7 @@ class Progress:
         await self.save()
 
     async def save(self) -> None:
-        """Raises `LeaseLostError`."""
+        """Make the findings durable, then save the state. Raises `LeaseLostError`."""
         await self.settle()
         saved = await self._rows.save_cursor(
             self.lease.name, self.lease.holder, self.lease.token, self.state.as_cursor()
@@ -151,7 +150,10 @@ class Progress:
 
 
 Work = Callable[[Progress], Awaitable[float | None]]
-"""Goes on from `progress.state`; returns when the pass is over: when the next one is wanted, or None."""
+"""A function that runs a pass from `progress.state` to the end.
+
+It returns the seconds until the next run, or None for the regular interval.
+"""
 
 
 async def _nothing_to_settle() -> None:
@@ -159,7 +161,7 @@ async def _nothing_to_settle() -> None:
 
 
 class PassKeeper:
-    """Runs passes, each under a lease of its name; one per process."""
+    """The per-process runner of passes, each of which runs under a lease with the same name."""
 
     def __init__(
         self,
@@ -169,7 +171,7 @@ class PassKeeper:
         settle: Callable[[], Awaitable[None]] = _nothing_to_settle,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
-        """`settle` is awaited before every place that is saved."""
+        """Create the runner. `settle` is awaited before each checkpoint is saved."""
         self._rows = rows
         self._leases = leases
         self._settle = settle
@@ -177,7 +179,7 @@ class PassKeeper:
         self._interrupted: dict[str, str] = {}
 
     def now(self) -> float:
-        """Unix seconds."""
+        """Return the current time in Unix seconds."""
         return self._clock.now().timestamp()
 
     def monotonic(self) -> float:
@@ -187,7 +189,10 @@ class PassKeeper:
         return PassState.of(await self._rows.read_cursor(name))
 
     async def run(self, name: str, work: Work, *, due: Callable[[PassState], bool]) -> PassState:
-        """Begins the pass where it is due, or goes on with it; where it stands now. Raises what the work raises."""
+        """Start or resume a pass if it is due, and return its state.
+
+        Errors from `work` propagate, except `PassInterrupted`.
+        """
         state = await self.state(name)
         if due(state):
             await self._leases.run(name, lambda lease: self._under(lease, work, due))
@@ -215,23 +220,23 @@ class PassKeeper:
         logger.info("Scan finished", extra={"pass": lease.name, "found": counts})
 
     def _say(self, name: str, reason: str) -> None:
-        """Once, not at every attempt."""
+        """Log why a pass was postponed, unless the reason is the same as last time."""
         if self._interrupted.get(name) != reason:
             self._interrupted[name] = reason
             logger.warning("Scan postponed", extra={"pass": name, "reason": reason})
 
 
 def store_pass_job(name: str, run: Callable[[], Awaitable[None]], interval_seconds: float) -> PeriodicJob:
-    """`run` begins a pass over a store where one is due, or goes on with it."""
+    """Return a periodic job for `run`, which starts or resumes a pass over a store when it is due."""
     return PeriodicJob(
         name, run, min(LOOK_EVERY_SECONDS, interval_seconds), min(UNCHANGED_REST_SECONDS, interval_seconds)
     )
 
 
 async def request_pass(rows: PassRows, name: str, holder: str, options: Mapping[str, bool] | None = None) -> bool:
-    """Asks for a pass as soon as possible; False where one is under way right now (then ask again later).
+    """Request a pass as soon as possible. Return False if one is running, in which case the caller should retry later.
 
-    `holder` names the asking process. Whoever runs passes looks every few seconds.
+    `holder` identifies the requesting process. The processes that run passes check for requests every few seconds.
     """
     token = await rows.acquire(name, holder, REQUEST_SECONDS)
     if token is None:

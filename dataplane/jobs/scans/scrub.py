@@ -1,10 +1,10 @@
-"""Scrub: every shard file of a store read from the drive and verified, frame by frame, at a rate.
+"""The scrub, which reads every shard file on a store at a limited rate and verifies each frame.
 
-Drives lose bits that nobody reads; found in time, they cost a repair instead of an object. Wrong shards go to the
-repair queue. What has no row is not looked at (that is `orphans.py`), and a shard without a file cannot be
-met here (`losses.py`). Files are taken out of the page cache before and after: a cached copy proves nothing
-of the drive, and a scrub must not push out what requests want.
-Must not know: how shards are repaired, tables.
+It detects bit rot while the object can still be repaired, and reports corrupt shards to the repair queue. Files without
+a row are left to `orphans.py`, and missing files to `losses.py`.
+
+Files are evicted from the page cache before reading, so that the drive itself is tested, and afterwards, so that they
+do not displace data that requests need.
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ from dataplane.transport.quiet_lane import QuietLane
 logger = logging.getLogger(__name__)
 
 NAMES_AT_ONCE = 256
-"""Files whose rows are asked for together."""
+"""The number of files whose rows are fetched in one query."""
 
 FILE_COST_BYTES = 128 << 10
-"""What a file counts beside its bytes: a drive seeks for it. Small shards would else cost a drive all its time."""
+"""The throttle charge per file for the seek. Without it, small shards would saturate the drive."""
 
 
 class ScrubStore:
-    """Scrubs one store of this node."""
+    """The job that scrubs one of this node's stores."""
 
     def __init__(
         self,
@@ -68,7 +68,7 @@ class ScrubStore:
         return store_pass_job(scrub_name(self._store.number), self.run, self._interval_seconds)
 
     async def run(self) -> None:
-        """Begins a pass where one is due, or goes on with it."""
+        """Start a pass if one is due, or resume the current one."""
         state = await self._passes.run(
             scrub_name(self._store.number),
             self._work,
@@ -88,7 +88,7 @@ class ScrubStore:
         return None
 
     def _tell(self, state: PassState) -> None:
-        """What stays true between passes, and after a restart."""
+        """Update the metrics that derive from the saved state, which remain valid between passes and after restarts."""
         if state.last is not None:
             metrics.SCRUB_LAST_END.labels(self._label).set(state.last.ended)
         self._damage_seen.set(sum(state.latest_counts.get(bad.value, 0) for bad in REASONS))
@@ -180,7 +180,7 @@ def _leaf_of(place: str) -> str:
 
 
 class _LocalShard:
-    """A shard file of this node, past the lanes that serve requests and past the page cache."""
+    """A reader of a local shard file that bypasses the request I/O threads and the page cache."""
 
     def __init__(self, store: StoreDirectory, lane: QuietLane, blob_id: UUID, index: int) -> None:
         self._store = store
@@ -212,7 +212,7 @@ class _LocalShard:
         return await self._lane.run(read_and_forget)
 
     async def close(self) -> None:
-        """After everything that was begun, also where its caller went away."""
+        """Close the file after all submitted operations, including those whose callers were cancelled."""
 
         def close_file() -> None:
             if self._file is not None:

@@ -1,7 +1,6 @@
-"""All scrubs and sweeps of a node, put together: one scrub and one orphan sweep a store, one loss sweep.
+"""Assembles a node's scans: a scrub and an orphan sweep for each store, and one loss sweep.
 
-Each store has one quiet thread, so that there is never more than one background read on it.
-Must not know: options, processes.
+Each store has a single background thread, so it serves at most one background read at a time.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ from dataplane.transport.base import ShardFailure, ShardTransport
 from dataplane.transport.quiet_lane import QuietLane
 
 MARK_SECONDS = 2.0
-"""How long a store may take to show what it is."""
+"""The timeout for reading a store's marker."""
 
 _AWAY = "away"
 
@@ -36,27 +35,27 @@ _AWAY = "away"
 @dataclass(frozen=True, slots=True)
 class PassSettings:
     scrub_bytes_per_second: float
-    """Of each store."""
+    """The scrub's read rate limit, per store."""
     scrub_interval_seconds: float
     sweep_interval_seconds: float
     orphan_grace_seconds: float
 
 
 class SweepRows(OrphanRows, LossRows, Protocol):
-    """`dataplane.metadata.redundancy.sweep_rows.HealingRows`."""
+    """The queries for both sweeps, implemented by `dataplane.metadata.redundancy.sweep_rows.HealingRows`."""
 
 
 class RepairReports(Reports, Protocol):
-    """`dataplane.jobs.redundancy.repair_queue.RepairQueue`."""
+    """A buffer of damage reports, implemented by `dataplane.jobs.redundancy.repair_queue.RepairQueue`."""
 
     async def flush(self) -> None:
-        """Returns when all that was reported so far is durable."""
+        """Wait until all reports so far are durable."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class SweptStore:
-    """A store of this node and what its passes share."""
+    """A local store with the thread and throttle that its passes share."""
 
     directory: StoreDirectory
     lane: QuietLane
@@ -64,7 +63,7 @@ class SweptStore:
 
 
 class StorePasses:
-    """Close it to end its threads."""
+    """The scrub and sweep jobs of a node. Call `close()` to stop their threads."""
 
     def __init__(
         self,
@@ -79,7 +78,7 @@ class StorePasses:
         settings: PassSettings,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
-        """`known_since`: when each store was registered, in Unix seconds by number."""
+        """Set up the stores. `known_since` maps store numbers to registration times in Unix seconds."""
         self._transport = transport
         self._known_since = known_since
         self._rows = rows
@@ -144,7 +143,7 @@ class StorePasses:
         ]
 
     async def marks(self) -> dict[int, str]:
-        """By store number, what tells a store that was made anew from the one before."""
+        """Return a marker for each store number that changes when the store is recreated or becomes unavailable."""
         return {store.directory.number: await _mark(store) for store in self.stores}
 
 

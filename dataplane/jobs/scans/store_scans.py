@@ -1,8 +1,8 @@
-"""Scans single stores for missing shards as soon as there is a reason, instead of at the next loss sweep.
+"""Scans a single store for missing shards on demand, without waiting for the next loss sweep.
 
-Reads never ask for parity shards, so a store that lacks one shard is searched for all that it lacks. The scan goes
-through the transport and therefore runs on whichever node noticed, under a lease for the store. A scan that is
-interrupted continues when the store is next requested; the loss sweep covers it in any case.
+Normal reads do not fetch parity shards, so a store that lacks one shard is searched for others. The scan uses the
+transport and runs on whichever node noticed the loss, under a lease for the store. An interrupted scan resumes at the
+next request, and the loss sweep covers the store in any case.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ logger = logging.getLogger(__name__)
 
 MIN_REST_SECONDS = 60.0
 REST_FACTOR = 10.0
-"""A store rests this many times as long as its last scan took, so scans take a bounded share of its time."""
+"""The pause between scans of a store, as a multiple of the last scan's duration. It bounds the time spent scanning."""
 MAX_REST_SECONDS = 3600.0
 RETRY_SECONDS = 10.0
 """The wait after a failure, and while another node holds the store's lease."""
@@ -38,7 +38,7 @@ def rest_seconds_left(state: PassState, now: float) -> float:
 
 
 class StoreScans:
-    """There is one per steward. It costs nothing while no scan is requested."""
+    """The scheduler of on-demand store scans, one per background process. It is idle until a scan is requested."""
 
     def __init__(self, scan: ScanStore, passes: PassKeeper, *, retry_seconds: float = RETRY_SECONDS) -> None:
         self._scan = scan
@@ -108,6 +108,6 @@ class StoreScans:
             await asyncio.sleep(self._retry_seconds)
 
     async def _is_being_swept(self, store: int) -> bool:
-        """Return whether a running loss sweep has found the store short. It then repeats itself soon after its end."""
+        """Return whether a running loss sweep has found shards missing on the store, and will therefore repeat soon."""
         sweep = await self._passes.state(LOSSES)
         return sweep.began is not None and f"{store}/missing" in sweep.counts

@@ -1,1 +1,1 @@
-"""Reading every object back: `anvil verify`."""
+"""Implements `anvil verify`, which checks the stored data of every object."""

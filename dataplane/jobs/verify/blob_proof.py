@@ -1,7 +1,6 @@
-"""One blob proved: its real shard files are looked at, and where wanted its bytes are read through all of them.
+"""Verifies a blob by inspecting its shard files and, optionally, decoding its content.
 
-The row is read again before anything is called bad: blobs are deleted and their shards moved while this looks.
-Must not know: objects, versions, who asks.
+The blob's row is reloaded before any damage is reported, because blobs can be deleted or moved during the check.
 """
 
 from __future__ import annotations
@@ -27,27 +26,30 @@ from dataplane.shards.inspect import Pace, ShardFinding, ShardState, inspect_sha
 from dataplane.transport.base import ReadGroup, ShardFailure, ShardTransport
 
 LOOKS = 5
-"""At a blob whose shards are being moved."""
+"""The maximum number of attempts to verify a blob whose shards are being moved."""
 
 SHARDS_AT_ONCE = 12
-"""Each holds about a mebibyte while it is looked at."""
+"""The number of shards inspected concurrently. Each uses about 1 MiB of memory."""
 
 REMEMBERED_BLOBS = 65_536
-"""Copies share blobs; one that was just proved is not read again."""
+"""The size of the cache of verified blobs, which avoids rereading blobs shared by copies."""
 
 
 class BlobChangedError(Exception):
-    """The blob is gone, or its shards moved while its bytes were read: look up again what it was looked up for."""
+    """The blob was deleted or moved during verification.
+
+    The caller must reload the object or part that refers to it.
+    """
 
 
 class LivingBlobs(Protocol):
     async def blob(self, blob_id: UUID) -> BlobRecord | None:
-        """The blob as it is now; None where nothing refers to it any more."""
+        """Return the blob's current record, or None if it is no longer referenced."""
         ...
 
 
 class BlobProver:
-    """Proves blobs at one depth; counts what it looks at in `totals`."""
+    """A verifier that checks blobs at a fixed depth and accumulates statistics in `totals`."""
 
     def __init__(
         self,
@@ -71,7 +73,10 @@ class BlobProver:
         self._proved: OrderedDict[UUID, tuple[UUID, tuple[int, ...]]] = OrderedDict()
 
     async def prove(self, blob: BlobRecord, digests: Sequence[Digest] = ()) -> Verdict:
-        """`digests` are fed all plain bytes at the depth READ. Raises `BlobChangedError`."""
+        """Verify a blob and return the verdict.
+
+        At depth READ, the plaintext is also fed to `digests`. Raises `BlobChangedError`.
+        """
         if not digests and self._proved.get(blob.id) == blob.places:
             return WELL
         for _ in range(LOOKS):
@@ -102,7 +107,7 @@ class BlobProver:
         return verdict
 
     async def _look_at_shards(self, blob: BlobRecord) -> dict[int, ShardFinding]:
-        """What is wrong, by shard."""
+        """Inspect all shards and return the findings for the bad ones, by index."""
 
         async def look(index: int) -> ShardFinding:
             async with self._room:
@@ -132,7 +137,7 @@ def _verdict(blob: BlobRecord, bad: Mapping[int, ShardFinding], detail: str) -> 
 
 
 class _Reading:
-    """A blob read from all its good shards at once: decoded from k of them, and the others compared with that."""
+    """A read of all good shards of a blob, which decodes from k of them and compares the rest with the result."""
 
     def __init__(self, blob: BlobRecord, envelope: Envelope, transport: ShardTransport, pace: Pace | None) -> None:
         self.bad: dict[int, ShardFinding] = {}
@@ -145,7 +150,7 @@ class _Reading:
         self._pace = pace
 
     async def run(self, good: Sequence[int], digests: Sequence[Digest], pool: Executor) -> str:
-        """What is wrong with the bytes, "" where nothing is; shards that turn out wrong are in `bad`."""
+        """Read the blob and describe any content error, or return "". Damaged shards are added to `bad`."""
         blob = self._blob
         content = ContentHash()
         feed = DigestFeed([content, *digests] if blob.content_hash else digests, pool)
@@ -189,7 +194,7 @@ class _Reading:
         return fragments
 
     def _opened(self, segment: int, fragments: Mapping[int, memoryview], cipher: SegmentCipher | None) -> bytes:
-        """The plain segment. Raises `BrokenSeal`."""
+        """Decode and decrypt a segment, recording inconsistent shards in `bad`. Raises `BrokenSeal`."""
         chosen = {index: fragments[index] for index in sorted(fragments)[: self._blob.profile.k]}
         coded = self._codec.decode(chosen, self._stripes.coded_bytes(segment))
         for index, fragment in enumerate(self._codec.encode(coded)):

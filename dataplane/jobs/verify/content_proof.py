@@ -1,7 +1,7 @@
-"""The bytes of one object against what its row says of them: ETag and checksum, of parts and of the whole.
+"""Checks an object's content against the stored ETags and checksums of the object and its parts.
 
-Pure but for the digests it runs. What a row does not say is not compared: an ETag that is no MD5, an absent checksum,
-a sealed one: what sealed objects say of themselves can be read with their keys only (`dataplane.crypto.object_keys`).
+ETags that are not MD5s and absent checksums are skipped. So are encrypted checksums, which can be read only with the
+object's key (`dataplane.crypto.object_keys`).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _MD5_OF_PARTS = re.compile(r"[0-9a-f]{32}-[0-9]+")
 
 
 class RunProof:
-    """One run of bytes (an object, or a part of one): feed its `digests`, then ask for `fault`."""
+    """A content check for one object or part. Feed the data to `digests`, then call `fault`."""
 
     def __init__(self, etag: str, checksum: Checksum | None) -> None:
         self._etag = etag if _MD5.fullmatch(etag) else ""
@@ -34,7 +34,7 @@ class RunProof:
         return [digest for digest in (self._md5, self._running) if digest is not None]
 
     def fault(self) -> str:
-        """How the bytes differ from what is written of them; "" where they do not."""
+        """Describe the mismatch with the stored ETag or checksum, or return "" if there is none."""
         if self._md5 is not None and self._md5.hexdigest() != self._etag:
             return f"the bytes do not match their ETag {self._etag}"
         if self._running is not None and self._checksum is not None and _base64(self._running) != self._checksum.value:
@@ -43,7 +43,7 @@ class RunProof:
 
 
 class PartsProof:
-    """An object in parts: its ETag and checksum, as they follow from its parts' or from all bytes."""
+    """A check of a multipart object's ETag and checksum, computed from those of its parts or from the full content."""
 
     def __init__(self, etag: str, checksum: Checksum | None) -> None:
         self._etag = etag if _MD5_OF_PARTS.fullmatch(etag) else ""
@@ -55,7 +55,7 @@ class PartsProof:
 
     @property
     def digests(self) -> Sequence[Digest]:
-        """To be fed the bytes of all parts, in order."""
+        """The digests that must be fed the content of all parts, in order."""
         return [self._running] if self._running is not None and not self._composite else []
 
     def add(self, etag: str, checksum: Checksum | None) -> None:

@@ -1,4 +1,4 @@
-"""What a check of redundancy says: of one shard, of one object, of all of them together. Pure values."""
+"""The result types of verification, for shards, objects and whole runs."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from uuid import UUID
 from dataplane.shards.inspect import ShardState
 
 MAX_SHARDS_NAMED = 60
-"""Of one object; one of 10,000 parts may have more to tell than anybody reads."""
+"""The maximum number of bad shards listed per object, which keeps reports on 10,000-part objects readable."""
 
 
 class Redundancy(enum.StrEnum):
     FULL = "full"
-    """Every shard is there and right."""
+    """All shards are present and intact."""
     SHORT = "short"
-    """Shards are missing or wrong, and the bytes can be read all the same."""
+    """Some shards are missing or corrupt, but the data is still readable."""
     LOST = "lost"
-    """The bytes cannot be read, or are not those that were stored."""
+    """The data is unreadable or differs from what was stored."""
 
 
 _WORST_LAST = list(Redundancy)
@@ -31,20 +31,20 @@ def worst(states: Iterable[Redundancy]) -> Redundancy:
 
 
 class Depth(enum.StrEnum):
-    """How closely shards are looked at."""
+    """The thoroughness with which shards are verified."""
 
     QUICK = "quick"
-    """Existence, length and header."""
+    """Check each shard's existence, length and header."""
     FRAMES = "frames"
-    """Every frame against its checksum."""
+    """Check every frame against its checksum."""
     READ = "read"
-    """Frames, and the bytes decoded, opened and compared with hash, ETag and checksums."""
+    """Check every frame, then decode and decrypt the data and compare it with its hash, ETag and checksums."""
 
 
 @dataclass(frozen=True, slots=True)
 class BadShard:
     blob_id: UUID
-    """As its file is named."""
+    """The ID in the shard's file name."""
     index: int
     store: int
     state: ShardState
@@ -53,20 +53,20 @@ class BadShard:
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """Of a blob, or of what is made of several."""
+    """The verification result for a blob, or for an object or upload that consists of several."""
 
     state: Redundancy
     shards: tuple[BadShard, ...] = ()
     shards_left_out: int = 0
     detail: str = ""
-    """What is wrong besides single shards."""
+    """A description of any problem that is not specific to one shard."""
 
 
 WELL = Verdict(Redundancy.FULL)
 
 
 class VerdictSum:
-    """The verdicts of an object's blobs, added up within bounds."""
+    """An accumulator that combines the verdicts of an object's blobs, listing a limited number of bad shards."""
 
     def __init__(self) -> None:
         self._state = Redundancy.FULL
@@ -75,7 +75,7 @@ class VerdictSum:
         self._detail = ""
 
     def add(self, verdict: Verdict, *, where: str = "") -> None:
-        """`where` names the part that the verdict is of."""
+        """Add a verdict. `where` names the part that it applies to."""
         self._state = worst((self._state, verdict.state))
         room = max(0, MAX_SHARDS_NAMED - len(self._shards))
         self._shards += verdict.shards[:room]
@@ -93,39 +93,39 @@ class VerdictSum:
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """An object, or an upload in progress, that is short or lost."""
+    """An object or unfinished upload that is degraded or lost."""
 
     bucket: str
     key: str
     version_id: str
-    """"" is the null version."""
+    """The version ID, which is empty for the null version."""
     upload_id: str
-    """"" for an object."""
+    """The upload ID, which is empty for an object."""
     size: int
     verdict: Verdict
 
 
 @dataclass(slots=True)
 class Totals:
-    """What was looked at so far. Delete markers have nothing to check and are not counted."""
+    """The running totals of a verification. Delete markers have no data and are not counted."""
 
     objects: int = 0
-    """Versions, past ones too."""
+    """The number of object versions, including noncurrent ones."""
     uploads: int = 0
-    """In progress; each counts once in the states below, like an object."""
+    """The number of unfinished uploads. Like objects, each also counts as `full`, `short` or `lost`."""
     bytes: int = 0
-    """Of objects and parts, as their clients sent them."""
+    """The logical size of the objects and parts."""
     full: int = 0
     short: int = 0
     lost: int = 0
     changed: int = 0
-    """Deleted or replaced while they were looked at; not counted otherwise."""
+    """The number of objects deleted or replaced during the check. They are excluded from the other object counts."""
     inline: int = 0
-    """Of the objects: kept in their row, without shards."""
+    """The number of objects stored inline in their rows, without shards."""
     shards: Counter[ShardState] = field(default_factory=Counter)
     bytes_read: int = 0
     profiles: Counter[str] = field(default_factory=Counter)
-    """Blobs by what they were coded with: 1+0 has no spare however full it is."""
+    """The number of blobs by erasure profile. A 1+0 blob has no redundancy even when it is intact."""
 
     def count(self, state: Redundancy) -> None:
         match state:

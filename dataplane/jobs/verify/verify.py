@@ -1,8 +1,7 @@
-"""The proof of redundancy: every version and every upload in progress of a bucket, by its real shard files.
+"""Verifies the redundancy of every version and unfinished upload in a bucket by inspecting the shard files.
 
-It takes no queue's and no counter's word for anything. What changes while it is looked at is looked up again before it
-is called short or lost. Memory is bounded by the page and the number of shards looked at together.
-Must not know: who asks, how findings are shown, how shards are repaired.
+It does not rely on queues or counters. Anything that changes during the check is reloaded before being reported as
+degraded or lost. Memory use is bounded by the page size and the number of shards inspected concurrently.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ class VerifiedBucket(NamedTuple):
 
 
 class Held(Protocol):
-    """What buckets hold; `dataplane.metadata.listings.inventory` is it."""
+    """The queries for bucket contents, implemented by `dataplane.metadata.listings.inventory`."""
 
     async def versions(
         self, bucket_id: int, *, prefix: str = "", place: Place | None = None
@@ -54,7 +53,7 @@ class Held(Protocol):
 
 
 class Verifier:
-    """Looks at buckets one after the other; `totals` grow while it does."""
+    """A verifier that checks one bucket at a time and accumulates statistics in `totals`."""
 
     def __init__(self, held: Held, prover: BlobProver, envelope: Envelope, totals: Totals, *, depth: Depth) -> None:
         self.totals = totals
@@ -64,7 +63,7 @@ class Verifier:
         self._depth = depth
 
     async def run(self, bucket: VerifiedBucket, prefix: str = "") -> AsyncIterator[Finding]:
-        """Everything that is short or lost among the keys that begin with `prefix`."""
+        """Yield a finding for each degraded or lost version or upload whose key starts with `prefix`."""
         # Uploads first: one that is completed meanwhile is met again as a version.
         upload_place: UploadPlace | None = None
         while uploads := await self._held.uploads(bucket.id, prefix=prefix, place=upload_place):
@@ -109,7 +108,7 @@ class Verifier:
         return Finding(bucket.name, version.key, version.version_id, "", version.size, verdict)
 
     async def _prove_version(self, version: ObjectVersion) -> Verdict:
-        """Raises `BlobChangedError`."""
+        """Verify a version's inline body, blob or parts. Raises `BlobChangedError`."""
         if version.inline is not None:
             return self._prove_inline(version, version.inline)
         if version.blob is not None:
@@ -134,7 +133,7 @@ class Verifier:
         return Verdict(Redundancy.LOST, detail=fault) if fault else WELL
 
     async def _prove_run(self, blob: BlobRecord, proof: RunProof, whole: PartsProof | None = None) -> Verdict:
-        """`whole` is what the run is a part of."""
+        """Verify the blob of an object or part. For a part, `whole` is the check of the complete object."""
         reads = self._depth is Depth.READ
         digests = [*proof.digests, *(whole.digests if whole else ())] if reads else []
         verdict = await self._prover.prove(blob, digests)
@@ -184,7 +183,7 @@ class Verifier:
         return Finding(bucket.name, upload.key, "", upload.upload_id, size, found.verdict)
 
     async def _prove_upload_part(self, upload: OpenUpload, part: PartRecord) -> Verdict | None:
-        """None for a part that went meanwhile, with its upload or for another of its number."""
+        """Verify a part of an unfinished upload, or return None if it disappears or keeps changing during the check."""
         for _ in range(LOOKS):
             try:
                 return await self._prove_run(part.blob, RunProof(part.etag, part.checksum))
@@ -197,7 +196,7 @@ class Verifier:
 
 
 def _holds_the_same(seen: ObjectVersion, now: ObjectVersion) -> bool:
-    """Whether a row was neither overwritten nor made a marker; where its shards lie may have changed."""
+    """Return whether a row has been neither overwritten nor turned into a delete marker. Its shards may have moved."""
     return (seen.last_modified, seen.etag, seen.part_count, seen.delete_marker, seen.blob and seen.blob.id) == (
         now.last_modified,
         now.etag,
@@ -208,7 +207,7 @@ def _holds_the_same(seen: ObjectVersion, now: ObjectVersion) -> bool:
 
 
 async def _some_at_once(look: Callable[[Item], Awaitable[Finding | None]], held: Sequence[Item]) -> Iterator[Finding]:
-    """The findings in the order of what is held, of which a bounded number is looked at together."""
+    """Check the items with bounded concurrency and return the findings in their original order."""
     room = asyncio.Semaphore(OBJECTS_AT_ONCE)
 
     async def one(item: Item) -> Finding | None:
