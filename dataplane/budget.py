@@ -1,8 +1,8 @@
-"""Bytes of memory that many users share: who does not fit waits in line, so long and with so many, or is refused.
+"""A shared memory budget with a bounded wait queue, for use on a single event loop.
 
-First come, first served, so that a large wish is not passed over for ever by small ones. But parties take turns, and
-none fills the line: who asks for little does not wait behind all that another asks for. For one event loop.
-Must not know: what the bytes hold.
+Requests are served in order, so small ones cannot starve a large one. Each party has its own queue and the parties take
+turns, so a light user does not wait behind another's whole backlog. Requests are rejected if the queue is too long or
+the wait times out.
 """
 
 from __future__ import annotations
@@ -15,18 +15,25 @@ from typing import Final
 from dataplane.errors import Overloaded
 
 FOR_EACH_FREE: Final = 7
-"""Places in the line that a party may have for each that is free."""
+"""The number of queue slots that one party may occupy for each slot that remains free."""
 
 
 class ByteBudget:
-    """`await take(n)` before the memory is used, `give` what it answered afterwards."""
+    """A semaphore measured in bytes.
+
+    Call `await take(n)` before using memory, and pass its result to `give` afterwards.
+    """
 
     __slots__ = ("_lines", "_max_waiting", "_total_bytes", "_wait_seconds", "_what", "used_bytes")
 
     def __init__(
         self, what: str, total_bytes: int, *, max_waiting: int | None = None, wait_seconds: float | None = None
     ) -> None:
-        """`what` names it to who is refused. None: the line is bounded by who may ask at all, or moves by itself."""
+        """Create a budget that is called `what` in error messages.
+
+        Leave `max_waiting` as None if the number of callers is already bounded, and `wait_seconds` as None if the queue
+        always advances.
+        """
         if total_bytes < 1:
             raise ValueError(f"a budget of {total_bytes} bytes for {what}")
         self._what = what
@@ -34,7 +41,7 @@ class ByteBudget:
         self._max_waiting = max_waiting
         self._wait_seconds = wait_seconds
         self._lines: dict[Hashable, deque[tuple[int, asyncio.Future[None]]]] = {}
-        """By party, in the order of their turns; none is empty."""
+        """The non-empty wait queues by party, in the order in which they will be served."""
         self.used_bytes = 0
 
     @property
@@ -46,7 +53,10 @@ class ByteBudget:
         return sum(map(len, self._lines.values()))
 
     def try_take(self, count: int) -> int:
-        """What was taken; 0 where it does not fit or others wait. More than there is at all counts as all of it."""
+        """Reserve bytes without waiting and return the amount, or 0 if they do not fit or others are waiting.
+
+        A request larger than the budget reserves the whole budget.
+        """
         count = min(count, self._total_bytes)
         if self._lines or self.used_bytes + count > self._total_bytes:
             return 0
@@ -54,7 +64,10 @@ class ByteBudget:
         return count
 
     async def take(self, count: int, party: Hashable = None) -> int:
-        """What was taken, once it fits. Raises `Overloaded` where the line is too long or moves too slowly."""
+        """Wait to reserve bytes and return the amount.
+
+        Raises `Overloaded` if the queue is full or the wait times out.
+        """
         taken = self.try_take(count)
         if taken or not count:
             return taken

@@ -1,6 +1,6 @@
-"""Running digests of bodies: the hashes and CRCs of S3. Pure.
+"""Incremental implementations of the hashes and CRCs that S3 supports.
 
-Each is a `dataplane.ports.Digest` with a result; `parallel` ones are worth a worker thread on large bodies.
+Each implements `dataplane.ports.Digest`. Those marked `parallel` benefit from a worker thread on large bodies.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from dataplane.contracts import ChecksumAlgorithm
 
 
 class HashDigest:
-    """MD5 or a SHA; worth a thread on large bodies (hashlib releases the GIL)."""
+    """An MD5 or SHA digest. It benefits from a thread on large bodies, because hashlib releases the GIL."""
 
     parallel = True
     __slots__ = ("_hash", "update")
@@ -93,7 +93,7 @@ class Crc64NvmeDigest:
 
 
 class XxHashDigest:
-    """One of xxhash's kinds; the digest has the most significant byte first. Faster than most CRCs, so no thread."""
+    """An xxHash digest in big-endian byte order. It is faster than most CRCs and needs no thread."""
 
     parallel = False
     __slots__ = ("digest", "update")

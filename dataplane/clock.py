@@ -1,6 +1,6 @@
-"""Time as a value that is handed in, so that a test can hold it still. Must not know: anything else.
+"""An injectable clock, which lets tests control time.
 
-Rows are stamped by the database's clock; this one is for deadlines, cache ages and back-off.
+It is used for deadlines, cache expiry and backoff. Row timestamps come from the database clock.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ from typing import Protocol
 
 class Clock(Protocol):
     def now(self) -> datetime:
-        """The wall clock, aware, in UTC."""
+        """Return the current time as an aware datetime in UTC."""
         ...
 
     def monotonic(self) -> float:
-        """Seconds that only grow; for durations."""
+        """Return monotonic time in seconds, for measuring durations."""
         ...
 
 

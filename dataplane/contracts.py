@@ -1,7 +1,7 @@
-"""Values that cross package borders: frozen, slotted, no behaviour beyond small derivations.
+"""The immutable value types that packages exchange instead of ORM rows and request objects.
 
-Pure: no I/O, no clock, no Django. ORM rows and request objects never cross a border; these do.
-Times are aware `datetime`s in UTC. Sizes are bytes. A version id of "" is the null version.
+They use no I/O, clock or Django code. Times are aware `datetime`s in UTC, and sizes are in bytes. An empty version ID
+denotes the null version.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from dataplane.seals import ObjectSeal
 from dataplane.tenant_limits import Quotas, Rates
 
 NULL_VERSION = ""
-"""The stored id of the version that S3 spells `null`."""
+"""The stored ID of the version that S3 calls `null`."""
 
 
 class Versioning(enum.IntEnum):
-    """A bucket's versioning. The numbers are stored; never renumber."""
+    """A bucket's versioning state. The numbers are stored and must not change."""
 
     UNVERSIONED = 0
     ENABLED = 1
@@ -30,12 +30,12 @@ class Versioning(enum.IntEnum):
 
 
 class LockMode(enum.StrEnum):
-    """How a retention binds. Stored; never rename."""
+    """An Object Lock retention mode. The values are stored and must not be renamed."""
 
     GOVERNANCE = "GOVERNANCE"
-    """Who has the right to may pass over it."""
+    """Callers with the bypass permission can override the retention."""
     COMPLIANCE = "COMPLIANCE"
-    """Nobody may: it can only be prolonged."""
+    """The retention cannot be overridden, only extended."""
 
 
 class ChecksumAlgorithm(enum.StrEnum):
@@ -51,7 +51,7 @@ class ChecksumAlgorithm(enum.StrEnum):
     XXHASH64 = "xxhash64"
     XXHASH3 = "xxhash3"
     XXHASH128 = "xxhash128"
-    """XXH3 with 64 and with 128 bits."""
+    """The 128-bit variant of XXH3. `XXHASH3` is the 64-bit variant."""
 
 
 class ChecksumType(enum.StrEnum):
@@ -60,12 +60,12 @@ class ChecksumType(enum.StrEnum):
 
 
 SEALED_VALUE = "sealed:"
-"""What the value of a checksum begins with that only the object's key can tell. Nothing more: the parts' tell it."""
+"""The prefix of an encrypted checksum value. On its own, it means that the value derives from the parts' checksums."""
 
 
 @dataclass(frozen=True, slots=True)
 class Checksum:
-    """`value` is base64, as on the wire; composites end in `-N`."""
+    """An object or part checksum. `value` is Base64, as on the wire, and ends in `-N` if composite."""
 
     algorithm: ChecksumAlgorithm
     value: str
@@ -73,16 +73,16 @@ class Checksum:
 
     @property
     def sealed(self) -> bool:
-        """Whether the value is not known here: see `ObjectSeal`."""
+        """Whether the value is hidden until it is decrypted with the object's key. See `ObjectSeal`."""
         return self.value.startswith(SEALED_VALUE)
 
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """One right of an app: an action and a resource, either exact, with a trailing `*`, or `*`.
+    """An app's permission to perform an action on a resource. Each can be exact, end in `*`, or be `*`.
 
-    Actions are those of `dataplane/access/actions.py`, families (`object:*`) and `*`. Resources: a bucket name,
-    `bucket/key`, `*`; for relations an object type.
+    Actions are listed in `dataplane/access/actions.py` and can be grouped by family (`object:*`). A resource is a
+    bucket name, `bucket/key` or, for relationships, an object type.
     """
 
     action: str
@@ -91,7 +91,7 @@ class Grant:
 
 @dataclass(frozen=True, slots=True)
 class Principal:
-    """Who asks: an app of a tenant, or who assumed a role of it, with rights of today (revocation replaces them)."""
+    """An authenticated app or assumed role with its current permissions. It is replaced when they change."""
 
     tenant_id: int
     tenant_name: str
@@ -101,12 +101,12 @@ class Principal:
     grants: tuple[Grant, ...] = ()
     kind: PrincipalKind = PrincipalKind.USER
     path: str = "/"
-    """IAM's: `/` or `/division/team/`, part of the ARN."""
+    """The IAM path in the ARN, such as `/` or `/division/team/`."""
     tags: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     policies: Entitlements | None = None
-    """None: it has grants only."""
+    """The identity policies, or None if the principal has only grants."""
     session: Session | None = None
-    """None: the credential is a lasting one."""
+    """The session of a temporary credential, or None for a long-term credential."""
     accountless: bool = False
     """Whether ARNs leave out the account (the tenant), as Ceph's do."""
     rates: Rates | None = None
@@ -114,12 +114,12 @@ class Principal:
 
     @property
     def account(self) -> str:
-        """The tenant, as ARNs write it."""
+        """The tenant as it appears in the account field of ARNs."""
         return "" if self.accountless else self.tenant_name
 
     @property
     def actor(self) -> str:
-        """Who it is in the audit trail: `app:acme/uploader`, `role:acme/reader/ann`."""
+        """The principal's name in the audit trail, such as `app:acme/uploader` or `role:acme/reader/ann`."""
         session = f"/{self.session.name}" if self.session is not None and self.session.name else ""
         kind = "role" if self.kind is PrincipalKind.ROLE else "app"
         return f"{kind}:{self.tenant_name}/{self.app_name}{session}"
@@ -127,7 +127,7 @@ class Principal:
 
 @dataclass(frozen=True, slots=True)
 class Credential:
-    """An enabled access key: its secret in clear (memory only, never logged) and whom it stands for."""
+    """An enabled access key with its principal and plaintext secret, which is never stored or logged."""
 
     access_key: str
     secret_key: str = field(repr=False)
@@ -144,18 +144,18 @@ STORAGE_CLASSES = (
     "GLACIER",
     "DEEP_ARCHIVE",
 )
-"""From warm to cold. They are labels: every object is stored alike, unless the operator gives a class its profile."""
+"""The storage classes from warm to cold. They are only labels unless the operator assigns one an erasure profile."""
 ARCHIVES = frozenset(("GLACIER", "DEEP_ARCHIVE"))
-"""Those from which clients expect to have to restore an object before they read it."""
+"""The storage classes whose objects clients expect to restore before reading."""
 
 
 def restored_at(moment: datetime, storage_class: str, until: datetime | None) -> datetime | None:
-    """Until when an object is said to be restored; None where it is not at that `moment`, or was never archived."""
+    """Return the expiry of an object's restore, or None if it is not archived or not restored at `moment`."""
     return until if until is not None and until > moment and storage_class in ARCHIVES else None
 
 
 class DocumentKind(enum.StrEnum):
-    """A bucket's configuration documents. The values are stored."""
+    """A kind of bucket configuration document. The values are stored."""
 
     ACCELERATE = "accelerate"
     ACL = "acl"
@@ -181,12 +181,12 @@ class DocumentKind(enum.StrEnum):
 
 NO_DOCUMENTS: frozenset[DocumentKind] = frozenset()
 NOTHING_SAID: Mapping[DocumentKind, str] = MappingProxyType({})
-"""The documents of a new bucket that has none."""
+"""The empty mapping of configuration documents, which is the default for a new bucket."""
 
 
 @dataclass(frozen=True, slots=True)
 class BucketRecord:
-    """A bucket as the global database knows it. Versioning and the like live in `BucketState`."""
+    """A bucket's record in the global database. Regional state such as versioning is in `BucketState`."""
 
     id: int
     name: str
@@ -197,18 +197,18 @@ class BucketRecord:
     public_read: bool = False
     object_lock: bool = False
     documents: frozenset[DocumentKind] = NO_DOCUMENTS
-    """Which configuration documents there are; `Directory.document` gives them."""
+    """The kinds of configuration document that the bucket has. `Directory.document` returns their content."""
     generation: int = 0
-    """Raised by every change of the configuration."""
+    """A counter that is incremented by every configuration change."""
     quotas: Quotas | None = None
     rates: Rates | None = None
     profile: Profile | None = None
-    """What its objects are coded with while enough stores live; None: what the ladder says."""
+    """The erasure profile to use while enough stores are available, or None to choose by the number of stores."""
 
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """Until when a version can be neither deleted nor overwritten."""
+    """An Object Lock retention, which prevents a version from being deleted or overwritten until a given time."""
 
     mode: LockMode
     until: datetime
@@ -216,14 +216,14 @@ class Retention:
 
 @dataclass(frozen=True, slots=True)
 class DefaultRetention:
-    """What new versions get that name no retention themselves. One of `days` and `years` is 0."""
+    """The retention applied to new versions that specify none. Either `days` or `years` is 0."""
 
     mode: LockMode
     days: int = 0
     years: int = 0
 
     def starting(self, moment: datetime) -> Retention:
-        """Ends on a full second, never early: clients that read it can repeat it without shortening it."""
+        """Return the retention from `moment`, rounded up to a second so that clients can resend it unshortened."""
         end = moment.replace(microsecond=0) + timedelta(days=self.days, seconds=1 if moment.microsecond else 0)
         if self.years:
             try:
@@ -235,7 +235,7 @@ class DefaultRetention:
 
 @dataclass(frozen=True, slots=True)
 class BucketState:
-    """What the regional database holds of a bucket; joined by every statement that commits."""
+    """A bucket's state in the regional database, which every committing statement joins."""
 
     bucket_id: int
     versioning: Versioning = Versioning.UNVERSIONED
@@ -247,9 +247,9 @@ class BucketState:
 
 @dataclass(frozen=True, slots=True)
 class Encryption:
-    """How a body is sealed: AES-256-GCM, one data key an object, wrapped by server key `key_id`.
+    """The key material of an encrypted body: its own AES-256-GCM data key, wrapped by the server key `key_id`.
 
-    `wrapped_key` is nonce (12) + sealed data key (32) + tag (16). Segment i uses nonce i (96-bit big endian).
+    `wrapped_key` is nonce (12 bytes) + encrypted key (32) + tag (16). Segment i uses nonce i (96-bit big endian).
     """
 
     key_id: str
@@ -258,7 +258,7 @@ class Encryption:
 
 @dataclass(frozen=True, slots=True)
 class Profile:
-    """An erasure profile: k data and m parity fragments of each segment. k=1 mirrors; m=0 has no spare."""
+    """An erasure coding profile of k data and m parity fragments. k=1 is mirroring, and m=0 has no redundancy."""
 
     k: int
     m: int
@@ -269,7 +269,7 @@ class Profile:
 
     @property
     def write_quorum(self) -> int:
-        """Shards that must be durable before a write is acknowledged."""
+        """The number of shards that must be durable before a write is acknowledged."""
         return self.k if self.m == 0 else self.k + max(1, self.m - 1)
 
     def __str__(self) -> str:
@@ -278,7 +278,7 @@ class Profile:
 
 @dataclass(frozen=True, slots=True)
 class BlobRecord:
-    """An immutable run of bytes in shards. `stores[i]` is the store number of shard i."""
+    """An immutable byte sequence stored as shards. `stores[i]` is the store number of shard i."""
 
     id: UUID
     size: int
@@ -287,51 +287,51 @@ class BlobRecord:
     stores: tuple[int, ...]
     encryption: Encryption | None
     content_hash: bytes = b""
-    """BLAKE3 of the plain bytes (32), or empty where it was not computed."""
+    """The 32-byte BLAKE3 hash of the plaintext, or empty if it was not computed."""
     coded_as: UUID | None = None
-    """The id that its shards carry, where they were coded anew since it was written."""
+    """The ID of the blob's shards if it has been re-encoded, otherwise None."""
     wanted_profile: Profile | None = None
-    """What its bucket asks for, whether it could be had or not; None: what the ladder says."""
+    """The profile that the bucket requests, even if it could not be used, or None for the default."""
 
     @property
     def shards_id(self) -> UUID:
-        """What its shard files are named by. Keys and seals are bound to `id`, which never changes."""
+        """The ID that names the shard files. Encryption is bound to `id`, which never changes."""
         return self.coded_as or self.id
 
     @property
     def places(self) -> tuple[UUID, tuple[int, ...]]:
-        """Where its bytes lie; another value after shards were moved or coded anew."""
+        """The location of the blob's shards, which changes when they are moved or re-encoded."""
         return self.shards_id, self.stores
 
 
 class RepairReason(enum.StrEnum):
-    """Why a shard has to be rebuilt. Stored in tasks; never rename."""
+    """The reason why a shard must be rebuilt. The values are stored in tasks and must not be renamed."""
 
     MISSING = "missing"
-    """Its store works and does not have it."""
+    """The store is working but does not have the shard."""
     CORRUPT = "corrupt"
-    """The file is cut short, has wrong bytes or is another shard's."""
+    """The shard file is truncated, has wrong content or belongs to another shard."""
     OWED = "owed"
-    """It was not durable when its write was acknowledged."""
+    """The shard was not yet durable when the write was acknowledged."""
     MOVED = "moved"
-    """Its store was removed: it belongs on another one."""
+    """The shard's store was removed, so the shard belongs on another one."""
     UNREACHABLE = "unreachable"
-    """Its store has been away for longer than the grace."""
+    """The shard's store has been unavailable for longer than the grace period."""
 
 
 class StoreState(enum.StrEnum):
-    """Where a store is in its life. Stored; never rename."""
+    """The lifecycle state of a store. The values are stored and must not be renamed."""
 
     ACTIVE = "active"
     LEAVING = "leaving"
-    """It takes no new shards, and those it has move to other stores."""
+    """The store accepts no new shards, and its shards are moving to other stores."""
     REMOVED = "removed"
-    """No shard is kept there any more, or none that anybody counts on."""
+    """The store no longer holds any shard that is needed."""
 
 
 @dataclass(frozen=True, slots=True)
 class InlineBody:
-    """A body small enough to live in its version row; sealed if `encryption` is set (nonce 0)."""
+    """A body small enough to be stored in its version row. It is encrypted, with nonce 0, if `encryption` is set."""
 
     data: bytes = field(repr=False)
     encryption: Encryption | None = None
@@ -339,7 +339,7 @@ class InlineBody:
 
 @dataclass(frozen=True, slots=True)
 class PartRecord:
-    """One part of a finished multipart object or of an upload; numbers ascend, offsets are derived."""
+    """A part of a multipart object or upload. Parts are ordered by number, and their offsets are computed."""
 
     number: int
     size: int
@@ -351,7 +351,7 @@ class PartRecord:
 
 @dataclass(frozen=True, slots=True)
 class ObjectHeaders:
-    """The content headers that S3 stores and returns; "" where not set."""
+    """The content headers that S3 stores and returns. Unset headers are empty strings."""
 
     content_type: str = ""
     content_encoding: str = ""
@@ -367,14 +367,14 @@ NO_HEADERS = ObjectHeaders()
 
 @dataclass(frozen=True, slots=True)
 class ObjectVersion:
-    """One version row. Exactly one of `inline`, `blob`, `parts` holds the body; a delete marker has none."""
+    """An object version. Unless it is a delete marker, exactly one of `inline`, `blob` and `parts` holds its body."""
 
     bucket_id: int
     key: str
     version_id: str
     size: int
     etag: str
-    """Without quotes; multipart ends in `-N`."""
+    """The ETag without quotes. It ends in `-N` for a multipart object."""
     last_modified: datetime
     is_current: bool = True
     delete_marker: bool = False
@@ -384,34 +384,34 @@ class ObjectVersion:
     checksum: Checksum | None = None
     storage_class: str = "STANDARD"
     owner: str = ""
-    """Name of the tenant that it belongs to."""
+    """The name of the tenant that owns the object."""
     part_count: int = 0
-    """0 for an object that was not uploaded in parts."""
+    """The number of parts, or 0 if this is not a multipart object."""
     retain_until: datetime | None = None
     lock_mode: str = ""
     legal_hold: bool | None = None
-    """None where nobody ever named one."""
+    """The legal hold status, or None if it has never been set."""
     inline: InlineBody | None = None
     blob: BlobRecord | None = None
     parts: tuple[PartRecord, ...] = ()
     row_id: int = 0
     seal: ObjectSeal | None = None
     in_versioned_bucket: bool = False
-    """Told of null versions only: whether the bucket has versioning (enabled or suspended)."""
+    """Whether the bucket's versioning is enabled or suspended. It is set only for null versions."""
     acl: str = ""  # as `ObjectAttributes.acl`
     replication: str = ""  # a `ReplicationStatus`
     restored_until: datetime | None = None
-    """Until when an object of `ARCHIVES` is said to be restored."""
+    """The expiry of the restore, for an object in one of the `ARCHIVES` classes."""
     parts_start: int = 0  # where the first of `parts` begins: a `Portion` comes with those that it touches
 
 
 @dataclass(frozen=True, slots=True)
 class WriteConditions:
-    """Conditions of a write, checked in the committing transaction against the current version.
+    """The preconditions of a write, checked against the current version in the committing transaction.
 
-    `if_match`: an ETag without quotes or "*"; where no current version exists, a put, a complete or a delete
-    raises `NoSuchKey`. `if_none_match`: the header's "*": nothing may be there.
-    `if_none_match_etag`: the current version, if any, must have another ETag.
+    `if_match` is an unquoted ETag or "*"; without a current version, a put, complete or delete raises `NoSuchKey`.
+    `if_none_match` represents the header value "*" and requires that no object exists. `if_none_match_etag` requires
+    the current version, if any, to have a different ETag.
     """
 
     if_match: str | None = None
@@ -435,7 +435,7 @@ NO_CONDITIONS = WriteConditions()
 
 @dataclass(frozen=True, slots=True)
 class ReadConditions:
-    """If-Match, If-None-Match (lists of ETags without quotes, or ("*",)), and the two dates."""
+    """The preconditions of a read. `if_match` and `if_none_match` hold unquoted ETags, or ("*",)."""
 
     if_match: tuple[str, ...] | None = None
     if_none_match: tuple[str, ...] | None = None
@@ -448,7 +448,7 @@ NO_READ_CONDITIONS = ReadConditions()
 
 @dataclass(frozen=True, slots=True)
 class ObjectAttributes:
-    """Everything a writer may set besides the bytes."""
+    """The attributes that a client can set when writing an object."""
 
     headers: ObjectHeaders = NO_HEADERS
     user_metadata: Mapping[str, str] = field(default_factory=dict)
@@ -458,14 +458,14 @@ class ObjectAttributes:
     retain_until: datetime | None = None
     lock_mode: str = ""
     legal_hold: bool | None = None
-    """None where nobody ever named one."""
+    """The legal hold status, or None if it has never been set."""
     acl: str = ""
-    """Who else may read it, as `dataplane.access.acl` writes it; "" leaves it to the owner."""
+    """The ACL as serialized by `dataplane.access.acl`. An empty string means private."""
     seal: ObjectSeal | None = None
 
 
 class WriteKind(enum.Enum):
-    """By what a version came about, for those who are notified of it."""
+    """The kind of operation that created a version, for event notifications."""
 
     PUT = enum.auto()
     COPY = enum.auto()
@@ -474,7 +474,7 @@ class WriteKind(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class NewVersion:
-    """A version ready to be committed: the body is durable (or inline), everything is computed."""
+    """A version that is ready to commit, with a durable or inline body and all fields computed."""
 
     bucket_id: int
     key: str
@@ -486,15 +486,15 @@ class NewVersion:
     blob: BlobRecord | None = None
     parts: tuple[PartRecord, ...] = ()
     shared: bool = False
-    """A copy: `blob` or the blobs of `parts` exist already and gain a reference instead of a row."""
+    """Whether this is a copy that adds references to existing blobs instead of creating blob rows."""
     owed_shards: tuple[int, ...] = ()
-    """Indexes of shards of `blob` that are not durable yet: a repair task is queued in the same transaction."""
+    """The indexes of the shards of `blob` that are not yet durable. The commit also queues their repair."""
     kind: WriteKind = WriteKind.PUT
 
 
 @dataclass(frozen=True, slots=True)
 class Committed:
-    """What a commit decided: `version_id` is None in a bucket that never had versioning."""
+    """The result of committing a version. `version_id` is None if the bucket has never had versioning."""
 
     version_id: str | None
     last_modified: datetime
@@ -502,24 +502,24 @@ class Committed:
 
 @dataclass(frozen=True, slots=True)
 class Rename:
-    """An object that is to have another key of its bucket."""
+    """A request to move an object to another key in the same bucket."""
 
     source: ObjectVersion
-    """As it was looked up. Where another one took its place since, nothing is renamed."""
+    """The version to rename. If it has been replaced since the lookup, nothing is renamed."""
     key: str
     conditions: ReadConditions = NO_READ_CONDITIONS
-    """On what has that key now."""
+    """The preconditions on the object currently at the destination key."""
     seal: ObjectSeal | None = None
-    """The source's, made for the new key: it opens at one key only."""
+    """The source's wrapped encryption key, rewrapped for the destination because it is bound to the object's key."""
     token: str = ""
-    """Of the client, who may send the same again: it happens once."""
+    """The client's idempotency token, which makes a repeated request take effect only once."""
     request: bytes = b""
-    """Digest of all that the client asks for with the token."""
+    """A digest of the request parameters sent with the token."""
 
 
 @dataclass(frozen=True, slots=True)
 class Deleted:
-    """Outcome of one delete. `version_id` is the marker's id, or the removed version's."""
+    """The result of one delete. `version_id` identifies the new delete marker or the removed version."""
 
     version_id: str | None = None
     delete_marker: bool = False
@@ -528,13 +528,13 @@ class Deleted:
 
 @dataclass(frozen=True, slots=True)
 class DeleteItem:
-    """One key of a delete. `version_id` None means: the current version (a marker where versioned)."""
+    """A key to delete. If `version_id` is None, the current version is deleted or, with versioning, hidden."""
 
     key: str
     version_id: str | None = None
     conditions: WriteConditions = NO_CONDITIONS
     bypass_governance: bool = False
-    """The caller asked for it and has the right to it."""
+    """Whether the caller requested, and is permitted, to bypass governance retention."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -552,7 +552,7 @@ class UploadRecord:
 
 @dataclass(frozen=True, slots=True)
 class CompletedPart:
-    """One line of a CompleteMultipartUpload request; ETag without quotes."""
+    """A part listed in a CompleteMultipartUpload request, with its ETag unquoted."""
 
     number: int
     etag: str
@@ -561,7 +561,7 @@ class CompletedPart:
 
 @dataclass(frozen=True, slots=True)
 class StoreRecord:
-    """One data path of a node. `number` is what blob rows record; `path` is known to its node only."""
+    """A store, which is one data path of a node. Blob rows refer to its `number`. `path` is set only on its node."""
 
     number: int
     id: str
@@ -570,30 +570,30 @@ class StoreRecord:
     weight: float = 1.0
     read_only: bool = False
     cell: str = ""
-    """Of its node: nodes of one cell (a rack, a zone) are expected to fail together; "" where none was named."""
+    """The node's failure domain, such as a rack or zone, or "" if none is configured."""
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """Another node of the region, as membership knows it now. One that is dead or has left is none."""
+    """Another current member of the region's cluster. Nodes that are dead or have left are not peers."""
 
     node_id: str
     addresses: tuple[tuple[str, int], ...]
-    """Host and TCP port of its cluster listener, best first."""
+    """The (host, TCP port) addresses of the peer's cluster listener, in order of preference."""
     suspect: bool = False
-    """It has not answered for a moment: others are asked first."""
+    """Whether the peer has recently failed to respond, in which case other peers are tried first."""
 
 
 @dataclass(frozen=True, slots=True)
 class StoreCondition:
-    """A store as the control plane has it; what its drive says of itself is another matter."""
+    """A store's state according to the control plane, which can differ from the actual state of its drive."""
 
     record: StoreRecord
     state: StoreState = StoreState.ACTIVE
     away: bool = False
-    """Nobody has seen it work for longer than the grace: its shards are rebuilt elsewhere."""
+    """Whether the store has been unavailable beyond the grace period, so that its shards are rebuilt elsewhere."""
     free_bytes: int = -1
-    """Room for shards when its node last told; -1 where it never has."""
+    """The free space for shards at the node's last report, or -1 if there has been none."""
 
     @property
     def takes_shards(self) -> bool:

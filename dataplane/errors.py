@@ -1,7 +1,7 @@
-"""Every way the object store can refuse or fail, as one tree of exceptions with fields.
+"""The hierarchy of exceptions with which the object store rejects or fails a request.
 
-Raised inside `dataplane` and `control`; translated once per wire: `s3gateway/error_map.py`,
-`dataplane/native/error_map.py`, `control/api/problems.py`. Knows no wire code and no status.
+`dataplane` and `control` raise them, and each protocol maps them to its own error codes: `s3gateway/error_map.py`,
+`dataplane/native/error_map.py`, `control/api/problems.py`.
 
     DomainError
     |- NotFound            NoSuchBucket NoSuchKey NoSuchVersion NoSuchUpload NoSuchResource
@@ -25,11 +25,11 @@ from __future__ import annotations
 
 
 class DomainError(Exception):
-    """Base of the tree. `str()` is a sentence for a person: what, with which value, what to do."""
+    """The base class of domain errors. Its message tells the user what failed, for which value, and what to do."""
 
 
 class NotFound(DomainError):
-    """The named thing does not exist (or is hidden from the caller)."""
+    """The resource does not exist or is hidden from the caller."""
 
 
 class NoSuchBucket(NotFound):
@@ -39,7 +39,7 @@ class NoSuchBucket(NotFound):
 
 
 class NoSuchKey(NotFound):
-    """No current version. `delete_marker_version_id` is set where a delete marker hides the key."""
+    """The key has no current version. `delete_marker_version_id` is set if a delete marker hides it."""
 
     def __init__(self, key: str, *, delete_marker_version_id: str | None = None) -> None:
         super().__init__(f"The key {key!r} does not exist.")
@@ -55,7 +55,7 @@ class NoSuchVersion(NotFound):
 
 
 class BrokenLink(NotFound):
-    """An object that is read points to another one, which cannot be read in its place."""
+    """The object is a link whose target cannot be read."""
 
     def __init__(self, key: str, target: str, reason: str) -> None:
         super().__init__(f"The key {key!r} is a link to {target!r}, which {reason}.")
@@ -69,7 +69,7 @@ class NoSuchUpload(NotFound):
 
 
 class NoSuchResource(NotFound):
-    """A thing of the control plane that is not there: region, tenant, app, credential, grant, node, user."""
+    """A control plane resource, such as a region, tenant, app, credential, grant, node or user, does not exist."""
 
     def __init__(self, kind: str, name: str) -> None:
         super().__init__(f"There is no {kind} {name!r}.")
@@ -78,7 +78,7 @@ class NoSuchResource(NotFound):
 
 
 class Refused(DomainError):
-    """The caller may not do this."""
+    """The caller could not be authenticated or is not authorized."""
 
 
 class AccessDenied(Refused):
@@ -87,7 +87,7 @@ class AccessDenied(Refused):
 
 
 class InvalidCredential(Refused):
-    """Unknown or disabled access key, or a secret that does not match."""
+    """The access key is unknown or disabled, or the secret does not match."""
 
     def __init__(self, access_key: str) -> None:
         super().__init__(f"The access key {access_key!r} is unknown or disabled, or its secret does not match.")
@@ -101,7 +101,7 @@ class InvalidToken(Refused):
 
 
 class WrongCustomerKey(Refused):
-    """The client's key is not the one that the object was sealed with."""
+    """The supplied SSE-C key is not the one that encrypted the object."""
 
     def __init__(self, key: str) -> None:
         super().__init__(f"The key given for {key!r} is not the one it was encrypted with.")
@@ -114,7 +114,7 @@ class ExpiredToken(Refused):
 
 
 class Conflict(DomainError):
-    """The state of the store does not allow this now."""
+    """The request conflicts with the current state of the resource."""
 
 
 class BucketAlreadyExists(Conflict):
@@ -143,7 +143,7 @@ class NoTextIndex(Conflict):
 
 
 class OperationAborted(Conflict):
-    """A concurrent operation on the same thing won; the caller may try again."""
+    """A concurrent operation on the same resource took precedence. The caller can retry."""
 
     def __init__(self, what: str) -> None:
         super().__init__(f"A conflicting operation is in progress on {what}; try again.")
@@ -151,7 +151,7 @@ class OperationAborted(Conflict):
 
 
 class ChangedSince(Conflict):
-    """The condition of a completion holds, but of another object than the one that was there when the upload began."""
+    """The precondition of a multipart completion holds, but the object was replaced after the upload began."""
 
     def __init__(self, key: str, condition: str) -> None:
         super().__init__(f"The key {key!r} was overwritten since the upload began; restart the upload.")
@@ -186,7 +186,7 @@ class ObjectLockDisabled(Conflict):
 
 
 class AlreadyExists(Conflict):
-    """A thing of the control plane whose name is taken."""
+    """A control plane resource with this name already exists."""
 
     def __init__(self, kind: str, name: str) -> None:
         super().__init__(f"The {kind} {name!r} exists already; choose another name.")
@@ -200,7 +200,7 @@ class RelationshipExists(Conflict):
 
 
 class InUse(Conflict):
-    """A thing of the control plane that others still depend on. `dependents` says which, for a person."""
+    """Other resources still depend on a control plane resource. `dependents` describes them."""
 
     def __init__(self, kind: str, name: str, dependents: str) -> None:
         super().__init__(f"The {kind} {name!r} still has {dependents}; delete them first.")
@@ -210,7 +210,7 @@ class InUse(Conflict):
 
 
 class NodeNotEmpty(Conflict):
-    """A node cannot be removed yet. `left` says what is on it, `advice` what to do."""
+    """A node cannot be removed because it still holds data. `left` describes the data, and `advice` the remedy."""
 
     def __init__(self, node: str, left: str, advice: str) -> None:
         super().__init__(f"The node {node!r} still holds {left}. {advice}")
@@ -219,7 +219,7 @@ class NodeNotEmpty(Conflict):
 
 
 class NodeRemoved(Conflict):
-    """A node that was removed wants to be one again."""
+    """A removed node tried to register again."""
 
     def __init__(self, node: str) -> None:
         super().__init__(
@@ -232,7 +232,7 @@ class NodeRemoved(Conflict):
 
 class WrongRegion(Conflict):
     def __init__(self, bucket: str, region: str, endpoint: str = "") -> None:
-        """`endpoint`: a URL of a node there, where one is known."""
+        """Describe a bucket in another region. `endpoint` is the URL of a node in that region, if known."""
         where = f" at {endpoint}" if endpoint else ""
         super().__init__(f"The bucket {bucket!r} belongs to the region {region!r}; call a node of that region{where}.")
         self.bucket = bucket
@@ -241,7 +241,7 @@ class WrongRegion(Conflict):
 
 
 class NotRestored(Conflict):
-    """An archived object is read, on a node that wants it to be restored first."""
+    """The object is archived, and this node requires it to be restored before it is read."""
 
     def __init__(self, key: str, storage_class: str) -> None:
         super().__init__(f"The object {key!r} is archived in {storage_class}; restore it by S3's RestoreObject first.")
@@ -250,7 +250,7 @@ class NotRestored(Conflict):
 
 
 class LeaseHeld(Conflict):
-    """A lease is asked for that somebody else has."""
+    """The requested lease is held by another owner."""
 
     def __init__(self, name: str, owner: str, seconds: float) -> None:
         super().__init__(f"The lease {name!r} is held by {owner!r} for another {seconds:.1f} s, unless renewed.")
@@ -260,7 +260,7 @@ class LeaseHeld(Conflict):
 
 
 class StreamSealed(Conflict):
-    """Nothing can be appended any more, and the records are gone."""
+    """The stream has been sealed into an object. It accepts no appends, and its records are gone."""
 
     def __init__(self, stream: str) -> None:
         super().__init__(
@@ -271,7 +271,7 @@ class StreamSealed(Conflict):
 
 
 class Unmet(DomainError):
-    """A condition or a range that the caller sent does not hold."""
+    """A precondition or range in the request is not satisfied."""
 
 
 class PreconditionFailed(Unmet):
@@ -290,7 +290,7 @@ class LeaseLost(Unmet):
 
 
 class NotModified(Unmet):
-    """A conditional read whose answer is: unchanged. Carries what the reply's headers need."""
+    """A conditional read found the object unchanged. The exception carries the values for the response headers."""
 
     def __init__(self, etag: str, last_modified_epoch_seconds: float) -> None:
         super().__init__("Not modified.")
@@ -306,7 +306,7 @@ class InvalidRange(Unmet):
 
 
 class BadInput(DomainError):
-    """The request itself is wrong; nothing was stored."""
+    """The request is invalid, and nothing was stored."""
 
 
 class InvalidArgument(BadInput):
@@ -416,11 +416,11 @@ class InvalidContinuationToken(BadInput):
 
 
 class MalformedPolicy(BadInput):
-    """A bucket policy that S3 would refuse, or that says what this store cannot decide."""
+    """The policy is invalid, or uses a feature that Anvil cannot evaluate."""
 
 
 class CustomerKeyNeeded(BadInput):
-    """The object, or the upload, was sealed with a key of the client's, and none was given."""
+    """The object or upload is encrypted with an SSE-C key that the request did not supply."""
 
     def __init__(self, key: str) -> None:
         super().__init__(f"{key!r} is encrypted with a key of the client's (SSE-C); read it by S3, with that key.")
@@ -428,7 +428,7 @@ class CustomerKeyNeeded(BadInput):
 
 
 class NamedKeyMissing(BadInput):
-    """An encryption key that a request or an object names, and that its tenant does not have."""
+    """A request or object refers to an encryption key that the tenant does not have."""
 
     def __init__(self, name: str) -> None:
         super().__init__(f"The encryption key {name!r} does not exist.")
@@ -442,7 +442,7 @@ class NamedKeyDisabled(BadInput):
 
 
 class UnknownAction(BadInput):
-    """An operation of IAM or STS that is not served."""
+    """The IAM or STS action is not supported."""
 
     def __init__(self, action: str, service: str) -> None:
         super().__init__(f"The action {action[:64]!r} of {service} is not served by this store.")
@@ -450,7 +450,7 @@ class UnknownAction(BadInput):
 
 
 class TokenReused(BadInput):
-    """A token that makes a request happen once came again, with another request."""
+    """An idempotency token was reused for a different request."""
 
     def __init__(self, token: str) -> None:
         super().__init__(f"The client token {token!r} was used for another request; use a new one for each.")
@@ -458,7 +458,7 @@ class TokenReused(BadInput):
 
 
 class OverLimit(DomainError):
-    """A limit set by an administrator or a lock forbids this."""
+    """A limit or a lock prevents the operation."""
 
 
 class QuotaExceeded(OverLimit):
@@ -470,7 +470,7 @@ class QuotaExceeded(OverLimit):
 
 class StorageQuotaExceeded(OverLimit):
     def __init__(self, owner: str, unit: str, *, limit: int, used: int, asked: int) -> None:
-        """`owner`: whose quota, as in "the bucket 'photos'"; `unit`: bytes or objects."""
+        """Describe an exceeded quota. `owner` is a phrase like "the bucket 'photos'"; `unit` is bytes or objects."""
         super().__init__(f"The quota of {owner} is {limit} {unit}: {used} are used, and {asked} more were asked for.")
         self.owner = owner
         self.unit = unit
@@ -492,7 +492,7 @@ class TooManyDocuments(OverLimit):
 
 
 class ObjectLocked(OverLimit):
-    """`reason` explains a protection other than object lock."""
+    """The version is protected by Object Lock, or by another mechanism that `reason` describes."""
 
     def __init__(self, key: str, version_id: str, reason: str = "") -> None:
         super().__init__(reason or f"Version {version_id!r} of {key!r} is protected by object lock.")
@@ -502,7 +502,7 @@ class ObjectLocked(OverLimit):
 
 
 class Unavailable(DomainError):
-    """The store cannot do this now; the caller should try again later."""
+    """The request cannot be served at the moment. The caller should retry later."""
 
 
 class Overloaded(Unavailable):
@@ -526,7 +526,7 @@ class StorageFull(Unavailable):
 
 
 class ObjectDamaged(Unavailable):
-    """Fewer good shards than the profile needs. Nothing is deleted: the missing ones may come back."""
+    """A blob has too few good shards to be read. Nothing is deleted, because the missing shards may return."""
 
     def __init__(self, blob_id: str, good: int, needed: int) -> None:
         super().__init__(f"Blob {blob_id} has {good} readable shards and needs {needed}.")
@@ -542,7 +542,7 @@ class MetadataUnavailable(Unavailable):
 
 
 class EncryptionKeyMissing(Unavailable):
-    """Something was sealed under a server key that this node was not given."""
+    """The data was encrypted with a server key that is not configured on this node."""
 
     def __init__(self, key_id: str) -> None:
         super().__init__(
@@ -552,11 +552,11 @@ class EncryptionKeyMissing(Unavailable):
 
 
 class IndexNotReady(Unavailable):
-    """A text index is being built, or behind. The message says what to do."""
+    """A text index is still being built or is lagging. The message explains what to do."""
 
 
 class IssuerUnreachable(Unavailable):
-    """An identity provider does not hand out its keys."""
+    """The signing keys of an identity provider could not be fetched."""
 
     def __init__(self, issuer: str, reason: str) -> None:
         super().__init__(f"The keys of {issuer!r} could not be fetched: {reason}.")

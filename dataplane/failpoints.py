@@ -1,12 +1,12 @@
-"""Named places where a test may make the process fail. A place that is not armed costs one dictionary test.
+"""Named points at which tests can inject failures. An unarmed failpoint costs one dictionary check.
 
-Every name is in `FAILPOINTS`; arming another one is an error, so a renamed place cannot leave a test that
-proves nothing. Armed in tests by `armed(...)`, in a child process by `arm_from(environ)`:
+Arming a name that is not in `FAILPOINTS` is an error, so a rename cannot silently disable a test. Tests use
+`armed(...)` in their own process, and `arm_from(environ)` in a child process:
 
-    ANVIL_FAILPOINTS="objects.put.before_commit=kill@2;shards.synced=error:28"
+    ANVIL_FAILPOINTS="objects.before_commit=kill@2;shards.synced=error:28"
 
-`kill` is SIGKILL to the own process, `error:<errno>` raises that OSError; `@n` means the n-th hit only, `%n` each n-th.
-Must not know: what the places mean.
+`kill` sends SIGKILL to the current process, and `error:<errno>` raises that OSError. `@n` triggers on the nth hit only,
+and `%n` on every nth hit.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ _armed: dict[str, Callable[[], None]] = {}
 
 
 def hit(name: str) -> None:
-    """Called by the code at the place `name`."""
+    """Run the failpoint's action if it is armed."""
     if _armed and name in _armed:
         _armed[name]()
 
@@ -87,7 +87,7 @@ def disarm_all() -> None:
 
 @contextmanager
 def armed(name: str, action: Callable[[], None]) -> Iterator[None]:
-    """Arms one place for the length of a `with` block."""
+    """Arm a failpoint for the duration of a `with` block."""
     arm(name, action)
     try:
         yield
@@ -96,7 +96,7 @@ def armed(name: str, action: Callable[[], None]) -> Iterator[None]:
 
 
 def arm_from(environ: Mapping[str, str]) -> list[str]:
-    """Arms what `ANVIL_FAILPOINTS` asks for and returns the names, for the log. Empty without the variable."""
+    """Arm the failpoints listed in `ANVIL_FAILPOINTS`, if any, and return their names for logging."""
     names = []
     for item in filter(None, environ.get(ENVIRONMENT_NAME, "").split(";")):
         name, _, action = item.partition("=")
@@ -106,7 +106,7 @@ def arm_from(environ: Mapping[str, str]) -> list[str]:
 
 
 def failing(error_number: int) -> Callable[[], None]:
-    """An action that raises the OSError of `error_number`."""
+    """Return an action that raises an OSError with the given errno."""
 
     def action() -> None:
         raise OSError(error_number, os.strerror(error_number))
@@ -115,7 +115,7 @@ def failing(error_number: int) -> Callable[[], None]:
 
 
 def on_hit(number: int, action: Callable[[], None]) -> Callable[[], None]:
-    """An action that runs on the `number`-th hit only (from 1)."""
+    """Return an action that runs only on hit `number`, counting from 1."""
     hits = 0
 
     def counted() -> None:
@@ -128,7 +128,7 @@ def on_hit(number: int, action: Callable[[], None]) -> Callable[[], None]:
 
 
 def on_each(number: int, action: Callable[[], None]) -> Callable[[], None]:
-    """An action that runs on each `number`-th hit."""
+    """Return an action that runs once every `number` hits."""
     hits = 0
 
     def counted() -> None:

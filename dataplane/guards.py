@@ -1,4 +1,4 @@
-"""What a caller of the native API may want to be true of the object that it overwrites or deletes. Pure values."""
+"""The preconditions beyond S3's that the native API can place on a write or delete."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from dataplane.errors import Conflict
 
 @dataclass(frozen=True, slots=True)
 class PutToken:
-    """Chosen by a client, who may send the same put again: it happens once."""
+    """A client-chosen idempotency token, which makes a repeated put take effect only once."""
 
     token: str
     request: bytes
-    """Digest of all that was asked for with it."""
+    """A digest of the request parameters sent with the token."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fence:
-    """Lets a write happen only while its writer holds a lease of the bucket."""
+    """A fencing token, which allows a write only while the writer holds the named lease in the bucket."""
 
     lease: str
     token: int
@@ -29,18 +29,18 @@ class Fence:
 
 @dataclass(frozen=True, slots=True)
 class FormerPut:
-    """What the put with a token came to."""
+    """The recorded result of an earlier put with the same idempotency token."""
 
     version_id: str | None
     etag: str
     size: int
     last_modified: datetime
     key: str | None = None
-    """Of the object; not known of puts by nodes of older versions."""
+    """The object's key, or None if an older release recorded the put."""
 
 
 class PutBefore(Conflict):
-    """Instead of a second put with the same token. No client sees it: the answer is known."""
+    """A put with this token has already succeeded. The client receives the recorded result instead of this error."""
 
     def __init__(self, former: FormerPut) -> None:
         super().__init__("this put is done already")
@@ -49,12 +49,12 @@ class PutBefore(Conflict):
 
 @dataclass(frozen=True, slots=True)
 class Observed:
-    """A version as a listing showed it. The id would not identify it, because all null versions have the same one."""
+    """A version as it appeared in a listing. The ID cannot identify it, because all null versions share one ID."""
 
     modified: datetime
-    """In whole seconds."""
+    """The modification time, in whole seconds."""
     etag: str
-    """Empty for a delete marker."""
+    """The ETag, which is empty for a delete marker."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,12 +65,12 @@ class ImportedVersion:
     """
 
     version_id: str
-    """As it is stored."""
+    """The version ID in its stored form."""
     created: datetime
     current: Observed | None = None
-    """The current version that it may hide. It also takes its place below any newer version."""
+    """The current version that the import may hide. The import is still placed below any newer version."""
     replaces: Observed | None = None
-    """The null version that it must replace. Without this, no version with its id may exist."""
+    """The null version that the import must replace. If None, no version with the imported ID may exist."""
     skips_default_retention: bool = False
     is_noncurrent: bool = False
     """Whether it must go below a newer version. Otherwise a deleted object could reappear."""
@@ -78,22 +78,22 @@ class ImportedVersion:
 
 @dataclass(frozen=True, slots=True)
 class Guards(WriteConditions):
-    """Conditions beyond those of S3, checked in the same transaction.
+    """Write conditions beyond those of S3, checked in the committing transaction.
 
-    All but the token and the fence need an object to be there.
+    `exists`, `version_id` and `user_metadata` require the object to exist.
     """
 
     exists: bool = False
     version_id: str | None = None
-    """As it is stored."""
+    """The required version ID, in its stored form."""
     user_metadata: Mapping[str, str] = field(default_factory=dict)
-    """It has at least these."""
+    """The metadata entries that the object must have. It may have others."""
     token: PutToken | None = None
     fence: Fence | None = None
     replica_of: str | None = None
-    """No condition: what is written is a replica of the version with this id, which it keeps, and its age."""
+    """The source version's ID if the write creates a replica, which keeps that ID and age. It is not a condition."""
     is_moved: bool = False
-    """With `replica_of`: an import by an earlier release of the command, which is replicated like a new version."""
+    """Whether `replica_of` marks an import by an earlier release, which is replicated like a new version."""
     imported: ImportedVersion | None = None
 
     def __bool__(self) -> bool:

@@ -1,4 +1,4 @@
-"""What a principal has besides its grants: what it is to AWS, what its policies say, its session. Pure values."""
+"""The IAM attributes of a principal: its kind, identity policies and session."""
 
 from __future__ import annotations
 
@@ -9,20 +9,20 @@ from typing import Any, Protocol
 
 
 class PrincipalKind(enum.Enum):
-    """What a principal is to AWS. The values stand in its ARN."""
+    """The AWS type of a principal. The values appear in ARNs."""
 
     USER = "user"
     """An app: IAM calls it a user."""
     ROLE = "role"
-    """Somebody who assumed a role."""
+    """A caller that has assumed a role."""
     FEDERATED = "federated-user"
-    """Somebody whom an app got a token for."""
+    """A caller that uses a federation token obtained by an app."""
     WEB_IDENTITY = "oidc-provider"
-    """Somebody whom an OpenID Connect provider vouches for. Asks for nothing but a role."""
+    """A caller authenticated by an OpenID Connect provider, which can only assume a role."""
 
 
 class Standing(enum.Enum):
-    """What an identity's own policies say of a request."""
+    """The result of evaluating a request against an identity's own policies."""
 
     SILENT = "they do not say"
     ALLOWED = "they allow it"
@@ -31,7 +31,7 @@ class Standing(enum.Enum):
 
 
 class Entitlements(Protocol):
-    """The policies of an identity, ready to be asked; made and asked by `dataplane.access`, carried by all others."""
+    """The parsed policies of an identity. `dataplane.access` creates and evaluates them; other code passes them on."""
 
     def standing(self, question: Any, /, *, below: bool = False) -> Standing: ...
 
@@ -44,17 +44,17 @@ class Entitlements(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Session:
-    """What a temporary credential says besides whom it stands for."""
+    """The session attributes of a temporary credential."""
 
     name: str
-    """The role session's or federated user's; "" where an app got itself a session."""
+    """The name of the role session or federated user, or "" for an app's own session."""
     issued_epoch_seconds: int
     expires_epoch_seconds: int
     source_identity: str = ""
-    """Who is behind it, as was said once: sessions that are made from it keep that."""
+    """The source identity, which is set once and inherited by chained sessions."""
     transitive_tags: tuple[str, ...] = ()
-    """The keys of the tags that they keep too."""
+    """The keys of the tags that chained sessions inherit."""
     policies: tuple[str, ...] | None = field(default=None, compare=False)
-    """The session policies, which together limit it. None means that nothing does."""
+    """The session policies, which together limit its permissions, or None for no limit."""
     tags: Mapping[str, tuple[str, ...]] = field(default_factory=dict, compare=False)
     """The session's own tags, which override those of the app or role."""
