@@ -42,7 +42,7 @@ def test_every_module_opens_with_its_duty() -> None:
         for path in repository.package_files()
         if repository.tree(path).body and not ast.get_docstring(repository.tree(path))
     ]
-    assert not silent, f"a module's docstring says its duty and what it must not know: {silent}"
+    assert not silent, f"a module's docstring must say what the module does: {silent}"
 
 
 def test_annotations_are_postponed() -> None:
