@@ -15,8 +15,10 @@ paths:
   /api/v1/apps/:
     get:
       operationId: apps_list
-      description: The response to creating an app has its first credential. It has
-        no permissions until some are granted.
+      description: |-
+        Apps are the identities with which programs access the store.
+
+        Creating an app returns its first credential. A new app has no permissions until you grant some.
       summary: List apps
       parameters:
       - name: cursor
@@ -69,8 +71,10 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: apps_create
-      description: The response to creating an app has its first credential. It has
-        no permissions until some are granted.
+      description: |-
+        Apps are the identities with which programs access the store.
+
+        Creating an app returns its first credential. A new app has no permissions until you grant some.
       summary: Create an app
       tags:
       - apps
@@ -105,8 +109,10 @@ paths:
   /api/v1/apps/{id}/:
     get:
       operationId: apps_retrieve
-      description: The response to creating an app has its first credential. It has
-        no permissions until some are granted.
+      description: |-
+        Apps are the identities with which programs access the store.
+
+        Creating an app returns its first credential. A new app has no permissions until you grant some.
       summary: Show an app
       parameters:
       - in: path
@@ -135,8 +141,10 @@ paths:
           $ref: '#/components/responses/Problem'
     patch:
       operationId: apps_partial_update
-      description: The response to creating an app has its first credential. It has
-        no permissions until some are granted.
+      description: |-
+        Apps are the identities with which programs access the store.
+
+        Creating an app returns its first credential. A new app has no permissions until you grant some.
       summary: Change an app
       parameters:
       - in: path
@@ -176,8 +184,10 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: apps_destroy
-      description: The response to creating an app has its first credential. It has
-        no permissions until some are granted.
+      description: |-
+        Apps are the identities with which programs access the store.
+
+        Creating an app returns its first credential. A new app has no permissions until you grant some.
       summary: Delete an app
       parameters:
       - in: path
@@ -209,9 +219,9 @@ paths:
   /api/v1/apps/{id}/reset-secret/:
     post:
       operationId: apps_reset_secret_create
-      description: Replaces the secret of the app's only credential; the old one is
-        refused within a second.
-      summary: Replaces the secret of the app's only credential
+      description: Replace the secret of the app's only credential. The old secret
+        stops working within a second.
+      summary: Replace the secret of the app's only credential
       parameters:
       - in: path
         name: id
@@ -351,11 +361,11 @@ paths:
     get:
       operationId: buckets_list
       description: |-
-        `public_read` allows anonymous reads of the bucket's objects, `relations` what relationships of its tenant allow.
-        Only empty buckets can be deleted.
+        Buckets hold a tenant's objects in one region. Only empty buckets can be deleted.
 
-        `quota_bytes` and `quota_objects` limit its size; null: unlimited. `profile` is its erasure coding profile,
-        such as `4+2`; empty: chosen by the number of stores.
+        `public_read` allows anonymous reads of the objects, and `relations` lets the tenant's relationships grant access.
+        `quota_bytes` and `quota_objects` limit the bucket's size, and null means unlimited. `profile` is the erasure coding
+        profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
       summary: List buckets
       parameters:
       - name: cursor
@@ -425,11 +435,11 @@ paths:
     post:
       operationId: buckets_create
       description: |-
-        `public_read` allows anonymous reads of the bucket's objects, `relations` what relationships of its tenant allow.
-        Only empty buckets can be deleted.
+        Buckets hold a tenant's objects in one region. Only empty buckets can be deleted.
 
-        `quota_bytes` and `quota_objects` limit its size; null: unlimited. `profile` is its erasure coding profile,
-        such as `4+2`; empty: chosen by the number of stores.
+        `public_read` allows anonymous reads of the objects, and `relations` lets the tenant's relationships grant access.
+        `quota_bytes` and `quota_objects` limit the bucket's size, and null means unlimited. `profile` is the erasure coding
+        profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
       summary: Create a bucket
       tags:
       - buckets
@@ -465,11 +475,11 @@ paths:
     get:
       operationId: buckets_retrieve
       description: |-
-        `public_read` allows anonymous reads of the bucket's objects, `relations` what relationships of its tenant allow.
-        Only empty buckets can be deleted.
+        Buckets hold a tenant's objects in one region. Only empty buckets can be deleted.
 
-        `quota_bytes` and `quota_objects` limit its size; null: unlimited. `profile` is its erasure coding profile,
-        such as `4+2`; empty: chosen by the number of stores.
+        `public_read` allows anonymous reads of the objects, and `relations` lets the tenant's relationships grant access.
+        `quota_bytes` and `quota_objects` limit the bucket's size, and null means unlimited. `profile` is the erasure coding
+        profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
       summary: Show a bucket
       parameters:
       - in: path
@@ -499,11 +509,11 @@ paths:
     patch:
       operationId: buckets_partial_update
       description: |-
-        `public_read` allows anonymous reads of the bucket's objects, `relations` what relationships of its tenant allow.
-        Only empty buckets can be deleted.
+        Buckets hold a tenant's objects in one region. Only empty buckets can be deleted.
 
-        `quota_bytes` and `quota_objects` limit its size; null: unlimited. `profile` is its erasure coding profile,
-        such as `4+2`; empty: chosen by the number of stores.
+        `public_read` allows anonymous reads of the objects, and `relations` lets the tenant's relationships grant access.
+        `quota_bytes` and `quota_objects` limit the bucket's size, and null means unlimited. `profile` is the erasure coding
+        profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
       summary: Change a bucket
       parameters:
       - in: path
@@ -544,11 +554,11 @@ paths:
     delete:
       operationId: buckets_destroy
       description: |-
-        `public_read` allows anonymous reads of the bucket's objects, `relations` what relationships of its tenant allow.
-        Only empty buckets can be deleted.
+        Buckets hold a tenant's objects in one region. Only empty buckets can be deleted.
 
-        `quota_bytes` and `quota_objects` limit its size; null: unlimited. `profile` is its erasure coding profile,
-        such as `4+2`; empty: chosen by the number of stores.
+        `public_read` allows anonymous reads of the objects, and `relations` lets the tenant's relationships grant access.
+        `quota_bytes` and `quota_objects` limit the bucket's size, and null means unlimited. `profile` is the erasure coding
+        profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
       summary: Delete a bucket
       parameters:
       - in: path
@@ -580,8 +590,8 @@ paths:
   /api/v1/buckets/{name}/objects/:
     get:
       operationId: objects_list
-      description: Lists the objects and folders in a folder of the bucket.
-      summary: Lists the objects and folders in a folder of the bucket
+      description: List the objects and subfolders in a folder of the bucket.
+      summary: List the objects and subfolders in a folder of the bucket
       parameters:
       - in: query
         name: identity
@@ -641,10 +651,9 @@ paths:
   /api/v1/buckets/{name}/presign/:
     post:
       operationId: objects_presign
-      description: Makes a URL that reads, writes or deletes one object without a
-        key, until it expires.
-      summary: Makes a URL that reads, writes or deletes one object without a key,
-        until it expires
+      description: Create a presigned URL. It reads, writes or deletes one object
+        without credentials until it expires.
+      summary: Create a presigned URL
       parameters:
       - in: path
         name: name
@@ -685,7 +694,8 @@ paths:
   /api/v1/cells/:
     get:
       operationId: cells_list
-      description: 'Failure domains: nodes of one cell are expected to fail together.'
+      description: 'Cells are failure domains: the nodes in one cell are expected
+        to fail together.'
       summary: List failure domains
       parameters:
       - name: cursor
@@ -731,7 +741,8 @@ paths:
   /api/v1/cells/{id}/:
     get:
       operationId: cells_retrieve
-      description: 'Failure domains: nodes of one cell are expected to fail together.'
+      description: 'Cells are failure domains: the nodes in one cell are expected
+        to fail together.'
       summary: Show a failure domain
       parameters:
       - in: path
@@ -761,10 +772,9 @@ paths:
   /api/v1/cluster/:
     get:
       operationId: cluster_retrieve
-      description: The nodes of the region, the progress of repairs and rebalancing,
-        and problems.
-      summary: The nodes of the region, the progress of repairs and rebalancing, and
-        problems
+      description: Show the cluster status. It covers the region's nodes, repair and
+        rebalancing progress, and any problems.
+      summary: Show the cluster status
       tags:
       - cluster
       security:
@@ -784,7 +794,8 @@ paths:
   /api/v1/credentials/:
     get:
       operationId: credentials_list
-      description: Keys of apps. Secrets are shown only when created or reset.
+      description: Credentials are the access keys of apps. A secret is shown only
+        when it is created or reset.
       summary: List credentials
       parameters:
       - in: query
@@ -837,7 +848,8 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: credentials_create
-      description: Keys of apps. Secrets are shown only when created or reset.
+      description: Credentials are the access keys of apps. A secret is shown only
+        when it is created or reset.
       summary: Create a credential
       tags:
       - credentials
@@ -872,7 +884,8 @@ paths:
   /api/v1/credentials/{access_key}/:
     get:
       operationId: credentials_retrieve
-      description: Keys of apps. Secrets are shown only when created or reset.
+      description: Credentials are the access keys of apps. A secret is shown only
+        when it is created or reset.
       summary: Show a credential
       parameters:
       - in: path
@@ -900,7 +913,8 @@ paths:
           $ref: '#/components/responses/Problem'
     patch:
       operationId: credentials_partial_update
-      description: Keys of apps. Secrets are shown only when created or reset.
+      description: Credentials are the access keys of apps. A secret is shown only
+        when it is created or reset.
       summary: Change a credential
       parameters:
       - in: path
@@ -939,7 +953,8 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: credentials_destroy
-      description: Keys of apps. Secrets are shown only when created or reset.
+      description: Credentials are the access keys of apps. A secret is shown only
+        when it is created or reset.
       summary: Delete a credential
       parameters:
       - in: path
@@ -970,9 +985,9 @@ paths:
   /api/v1/credentials/{access_key}/reset-secret/:
     post:
       operationId: credentials_reset_secret_create
-      description: Replaces the secret of a credential; the old one is refused within
-        a second.
-      summary: Replaces the secret of a credential
+      description: Replace the secret of a credential. The old secret stops working
+        within a second.
+      summary: Replace the secret of a credential
       parameters:
       - in: path
         name: access_key
@@ -1006,8 +1021,10 @@ paths:
   /api/v1/encryption-keys/:
     get:
       operationId: encryption_keys_list
-      description: Disabling a key makes its objects unreadable within a second. Deleting
-        a disabled key makes that permanent.
+      description: |-
+        Encryption keys are a tenant's named keys for SSE-KMS.
+
+        Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent.
       summary: List encryption keys
       parameters:
       - name: cursor
@@ -1060,8 +1077,10 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: encryption_keys_create
-      description: Disabling a key makes its objects unreadable within a second. Deleting
-        a disabled key makes that permanent.
+      description: |-
+        Encryption keys are a tenant's named keys for SSE-KMS.
+
+        Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent.
       summary: Create an encryption key
       tags:
       - encryption-keys
@@ -1096,8 +1115,10 @@ paths:
   /api/v1/encryption-keys/{id}/:
     get:
       operationId: encryption_keys_retrieve
-      description: Disabling a key makes its objects unreadable within a second. Deleting
-        a disabled key makes that permanent.
+      description: |-
+        Encryption keys are a tenant's named keys for SSE-KMS.
+
+        Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent.
       summary: Show an encryption key
       parameters:
       - in: path
@@ -1126,8 +1147,10 @@ paths:
           $ref: '#/components/responses/Problem'
     patch:
       operationId: encryption_keys_partial_update
-      description: Disabling a key makes its objects unreadable within a second. Deleting
-        a disabled key makes that permanent.
+      description: |-
+        Encryption keys are a tenant's named keys for SSE-KMS.
+
+        Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent.
       summary: Change an encryption key
       parameters:
       - in: path
@@ -1167,8 +1190,10 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: encryption_keys_destroy
-      description: Disabling a key makes its objects unreadable within a second. Deleting
-        a disabled key makes that permanent.
+      description: |-
+        Encryption keys are a tenant's named keys for SSE-KMS.
+
+        Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent.
       summary: Delete an encryption key
       parameters:
       - in: path
@@ -1200,9 +1225,9 @@ paths:
   /api/v1/encryption-keys/{id}/rotate/:
     post:
       operationId: encryption_keys_rotate_create
-      description: 'Rotates the key: new objects use a new version of it, existing
-        ones stay readable.'
-      summary: Rotates the key
+      description: Rotate the key. New objects use a new key version, and existing
+        objects remain readable.
+      summary: Rotate the key
       parameters:
       - in: path
         name: id
@@ -1237,8 +1262,9 @@ paths:
   /api/v1/grants/:
     get:
       operationId: grants_list
-      description: Permissions of apps. Changes apply on every worker within a second.
-      summary: Permissions of apps
+      description: Grants give permissions to apps. Changes take effect on every worker
+        within a second.
+      summary: Grants give permissions to apps
       parameters:
       - in: query
         name: action
@@ -1294,8 +1320,9 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: grants_create
-      description: Permissions of apps. Changes apply on every worker within a second.
-      summary: Permissions of apps
+      description: Grants give permissions to apps. Changes take effect on every worker
+        within a second.
+      summary: Grants give permissions to apps
       tags:
       - grants
       requestBody:
@@ -1329,8 +1356,9 @@ paths:
   /api/v1/grants/{id}/:
     get:
       operationId: grants_retrieve
-      description: Permissions of apps. Changes apply on every worker within a second.
-      summary: Permissions of apps
+      description: Grants give permissions to apps. Changes take effect on every worker
+        within a second.
+      summary: Grants give permissions to apps
       parameters:
       - in: path
         name: id
@@ -1358,8 +1386,9 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: grants_destroy
-      description: Permissions of apps. Changes apply on every worker within a second.
-      summary: Permissions of apps
+      description: Grants give permissions to apps. Changes take effect on every worker
+        within a second.
+      summary: Grants give permissions to apps
       parameters:
       - in: path
         name: id
@@ -1390,8 +1419,8 @@ paths:
   /api/v1/iam/groups/:
     get:
       operationId: iam_groups_list
-      description: 'What the policies of a group say, they say of each of its users:
-        `iam/users/?tenant=acme&group=developers`.'
+      description: An IAM group applies its policies to each member. List members
+        with `iam/users/?tenant=acme&group=developers`.
       summary: List IAM groups
       parameters:
       - name: cursor
@@ -1440,8 +1469,8 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: iam_groups_create
-      description: 'What the policies of a group say, they say of each of its users:
-        `iam/users/?tenant=acme&group=developers`.'
+      description: An IAM group applies its policies to each member. List members
+        with `iam/users/?tenant=acme&group=developers`.
       summary: Create an IAM group
       tags:
       - iam
@@ -1476,8 +1505,8 @@ paths:
   /api/v1/iam/groups/{id}/:
     get:
       operationId: iam_groups_retrieve
-      description: 'What the policies of a group say, they say of each of its users:
-        `iam/users/?tenant=acme&group=developers`.'
+      description: An IAM group applies its policies to each member. List members
+        with `iam/users/?tenant=acme&group=developers`.
       summary: Show an IAM group
       parameters:
       - in: path
@@ -1506,8 +1535,8 @@ paths:
           $ref: '#/components/responses/Problem'
     patch:
       operationId: iam_groups_partial_update
-      description: 'What the policies of a group say, they say of each of its users:
-        `iam/users/?tenant=acme&group=developers`.'
+      description: An IAM group applies its policies to each member. List members
+        with `iam/users/?tenant=acme&group=developers`.
       summary: Change an IAM group
       parameters:
       - in: path
@@ -1547,8 +1576,8 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: iam_groups_destroy
-      description: 'What the policies of a group say, they say of each of its users:
-        `iam/users/?tenant=acme&group=developers`.'
+      description: An IAM group applies its policies to each member. List members
+        with `iam/users/?tenant=acme&group=developers`.
       summary: Delete an IAM group
       parameters:
       - in: path
@@ -1580,8 +1609,8 @@ paths:
   /api/v1/iam/groups/{id}/add-user/:
     post:
       operationId: iam_groups_add_user_create
-      description: Adds a user to the group.
-      summary: Adds a user to the group
+      description: Add a user to the group.
+      summary: Add a user to the group
       parameters:
       - in: path
         name: id
@@ -1622,8 +1651,8 @@ paths:
   /api/v1/iam/groups/{id}/attach-policy/:
     post:
       operationId: iam_groups_attach_policy_create
-      description: Attaches a managed policy.
-      summary: Attaches a managed policy
+      description: Attach a managed policy.
+      summary: Attach a managed policy
       parameters:
       - in: path
         name: id
@@ -1664,8 +1693,8 @@ paths:
   /api/v1/iam/groups/{id}/delete-inline-policy/:
     post:
       operationId: iam_groups_delete_inline_policy_create
-      description: Deletes an inline policy.
-      summary: Deletes an inline policy
+      description: Delete an inline policy.
+      summary: Delete an inline policy
       parameters:
       - in: path
         name: id
@@ -1706,8 +1735,8 @@ paths:
   /api/v1/iam/groups/{id}/detach-policy/:
     post:
       operationId: iam_groups_detach_policy_create
-      description: Detaches a managed policy.
-      summary: Detaches a managed policy
+      description: Detach a managed policy.
+      summary: Detach a managed policy
       parameters:
       - in: path
         name: id
@@ -1748,8 +1777,8 @@ paths:
   /api/v1/iam/groups/{id}/put-inline-policy/:
     post:
       operationId: iam_groups_put_inline_policy_create
-      description: Adds an inline policy, or replaces the one of this name.
-      summary: Adds an inline policy, or replaces the one of this name
+      description: Add an inline policy, or replace the one with the same name.
+      summary: Add an inline policy, or replace the one with the same name
       parameters:
       - in: path
         name: id
@@ -1790,8 +1819,8 @@ paths:
   /api/v1/iam/groups/{id}/remove-user/:
     post:
       operationId: iam_groups_remove_user_create
-      description: Removes a user from the group.
-      summary: Removes a user from the group
+      description: Remove a user from the group.
+      summary: Remove a user from the group
       parameters:
       - in: path
         name: id
@@ -1832,8 +1861,10 @@ paths:
   /api/v1/iam/policies/:
     get:
       operationId: iam_policies_list
-      description: A policy has up to five versions. One that is attached cannot be
-        deleted.
+      description: |-
+        Managed policies can be attached to users, groups and roles.
+
+        A policy has up to five versions and cannot be deleted while it is attached.
       summary: List managed policies
       parameters:
       - name: cursor
@@ -1882,8 +1913,10 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: iam_policies_create
-      description: A policy has up to five versions. One that is attached cannot be
-        deleted.
+      description: |-
+        Managed policies can be attached to users, groups and roles.
+
+        A policy has up to five versions and cannot be deleted while it is attached.
       summary: Create a managed policy
       tags:
       - iam
@@ -1918,8 +1951,10 @@ paths:
   /api/v1/iam/policies/{id}/:
     get:
       operationId: iam_policies_retrieve
-      description: A policy has up to five versions. One that is attached cannot be
-        deleted.
+      description: |-
+        Managed policies can be attached to users, groups and roles.
+
+        A policy has up to five versions and cannot be deleted while it is attached.
       summary: Show a managed policy
       parameters:
       - in: path
@@ -1948,8 +1983,10 @@ paths:
           $ref: '#/components/responses/Problem'
     patch:
       operationId: iam_policies_partial_update
-      description: A policy has up to five versions. One that is attached cannot be
-        deleted.
+      description: |-
+        Managed policies can be attached to users, groups and roles.
+
+        A policy has up to five versions and cannot be deleted while it is attached.
       summary: Change a managed policy
       parameters:
       - in: path
@@ -1989,8 +2026,10 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: iam_policies_destroy
-      description: A policy has up to five versions. One that is attached cannot be
-        deleted.
+      description: |-
+        Managed policies can be attached to users, groups and roles.
+
+        A policy has up to five versions and cannot be deleted while it is attached.
       summary: Delete a managed policy
       parameters:
       - in: path
@@ -2022,8 +2061,8 @@ paths:
   /api/v1/iam/policies/{id}/delete-version/:
     post:
       operationId: iam_policies_delete_version_create
-      description: Deletes a version that is not in force.
-      summary: Deletes a version that is not in force
+      description: Delete a policy version other than the default one.
+      summary: Delete a policy version other than the default one
       parameters:
       - in: path
         name: id
@@ -2060,8 +2099,8 @@ paths:
   /api/v1/iam/policies/{id}/versions/:
     get:
       operationId: iam_policies_versions_list
-      description: Lists the versions of a managed policy.
-      summary: Lists the versions of a managed policy
+      description: List the versions of a managed policy.
+      summary: List the versions of a managed policy
       parameters:
       - in: path
         name: id
@@ -2092,7 +2131,10 @@ paths:
   /api/v1/iam/roles/:
     get:
       operationId: iam_roles_list
-      description: Deleting a role ends its sessions within a second.
+      description: |-
+        IAM roles are sets of permissions without their own credentials.
+
+        Deleting a role ends its sessions within a second.
       summary: List IAM roles
       parameters:
       - name: cursor
@@ -2141,7 +2183,10 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: iam_roles_create
-      description: Deleting a role ends its sessions within a second.
+      description: |-
+        IAM roles are sets of permissions without their own credentials.
+
+        Deleting a role ends its sessions within a second.
       summary: Create an IAM role
       tags:
       - iam
@@ -2176,7 +2221,10 @@ paths:
   /api/v1/iam/roles/{id}/:
     get:
       operationId: iam_roles_retrieve
-      description: Deleting a role ends its sessions within a second.
+      description: |-
+        IAM roles are sets of permissions without their own credentials.
+
+        Deleting a role ends its sessions within a second.
       summary: Show an IAM role
       parameters:
       - in: path
@@ -2205,7 +2253,10 @@ paths:
           $ref: '#/components/responses/Problem'
     patch:
       operationId: iam_roles_partial_update
-      description: Deleting a role ends its sessions within a second.
+      description: |-
+        IAM roles are sets of permissions without their own credentials.
+
+        Deleting a role ends its sessions within a second.
       summary: Change an IAM role
       parameters:
       - in: path
@@ -2245,7 +2296,10 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: iam_roles_destroy
-      description: Deleting a role ends its sessions within a second.
+      description: |-
+        IAM roles are sets of permissions without their own credentials.
+
+        Deleting a role ends its sessions within a second.
       summary: Delete an IAM role
       parameters:
       - in: path
@@ -2277,8 +2331,8 @@ paths:
   /api/v1/iam/roles/{id}/attach-policy/:
     post:
       operationId: iam_roles_attach_policy_create
-      description: Attaches a managed policy.
-      summary: Attaches a managed policy
+      description: Attach a managed policy.
+      summary: Attach a managed policy
       parameters:
       - in: path
         name: id
@@ -2319,8 +2373,8 @@ paths:
   /api/v1/iam/roles/{id}/delete-inline-policy/:
     post:
       operationId: iam_roles_delete_inline_policy_create
-      description: Deletes an inline policy.
-      summary: Deletes an inline policy
+      description: Delete an inline policy.
+      summary: Delete an inline policy
       parameters:
       - in: path
         name: id
@@ -2361,8 +2415,8 @@ paths:
   /api/v1/iam/roles/{id}/detach-policy/:
     post:
       operationId: iam_roles_detach_policy_create
-      description: Detaches a managed policy.
-      summary: Detaches a managed policy
+      description: Detach a managed policy.
+      summary: Detach a managed policy
       parameters:
       - in: path
         name: id
@@ -2403,8 +2457,8 @@ paths:
   /api/v1/iam/roles/{id}/put-inline-policy/:
     post:
       operationId: iam_roles_put_inline_policy_create
-      description: Adds an inline policy, or replaces the one of this name.
-      summary: Adds an inline policy, or replaces the one of this name
+      description: Add an inline policy, or replace the one with the same name.
+      summary: Add an inline policy, or replace the one with the same name
       parameters:
       - in: path
         name: id
@@ -2445,8 +2499,8 @@ paths:
   /api/v1/iam/users/:
     get:
       operationId: iam_users_list
-      description: Apps, as IAM has them. `credentials/` disables and deletes their
-        access keys.
+      description: IAM users are the IAM view of apps. Use `credentials/` to disable
+        or delete their access keys.
       summary: List IAM users
       parameters:
       - name: cursor
@@ -2499,8 +2553,8 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: iam_users_create
-      description: Apps, as IAM has them. `credentials/` disables and deletes their
-        access keys.
+      description: IAM users are the IAM view of apps. Use `credentials/` to disable
+        or delete their access keys.
       summary: Create an IAM user
       tags:
       - iam
@@ -2535,8 +2589,8 @@ paths:
   /api/v1/iam/users/{id}/:
     get:
       operationId: iam_users_retrieve
-      description: Apps, as IAM has them. `credentials/` disables and deletes their
-        access keys.
+      description: IAM users are the IAM view of apps. Use `credentials/` to disable
+        or delete their access keys.
       summary: Show an IAM user
       parameters:
       - in: path
@@ -2565,8 +2619,8 @@ paths:
           $ref: '#/components/responses/Problem'
     patch:
       operationId: iam_users_partial_update
-      description: Apps, as IAM has them. `credentials/` disables and deletes their
-        access keys.
+      description: IAM users are the IAM view of apps. Use `credentials/` to disable
+        or delete their access keys.
       summary: Change an IAM user
       parameters:
       - in: path
@@ -2606,8 +2660,8 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: iam_users_destroy
-      description: Apps, as IAM has them. `credentials/` disables and deletes their
-        access keys.
+      description: IAM users are the IAM view of apps. Use `credentials/` to disable
+        or delete their access keys.
       summary: Delete an IAM user
       parameters:
       - in: path
@@ -2639,8 +2693,8 @@ paths:
   /api/v1/iam/users/{id}/attach-policy/:
     post:
       operationId: iam_users_attach_policy_create
-      description: Attaches a managed policy.
-      summary: Attaches a managed policy
+      description: Attach a managed policy.
+      summary: Attach a managed policy
       parameters:
       - in: path
         name: id
@@ -2681,8 +2735,8 @@ paths:
   /api/v1/iam/users/{id}/create-access-key/:
     post:
       operationId: iam_users_create_access_key_create
-      description: Creates an access key. Its secret is shown only here.
-      summary: Creates an access key
+      description: Create an access key. Its secret is shown only in this response.
+      summary: Create an access key
       parameters:
       - in: path
         name: id
@@ -2717,8 +2771,8 @@ paths:
   /api/v1/iam/users/{id}/delete-inline-policy/:
     post:
       operationId: iam_users_delete_inline_policy_create
-      description: Deletes an inline policy.
-      summary: Deletes an inline policy
+      description: Delete an inline policy.
+      summary: Delete an inline policy
       parameters:
       - in: path
         name: id
@@ -2759,8 +2813,8 @@ paths:
   /api/v1/iam/users/{id}/detach-policy/:
     post:
       operationId: iam_users_detach_policy_create
-      description: Detaches a managed policy.
-      summary: Detaches a managed policy
+      description: Detach a managed policy.
+      summary: Detach a managed policy
       parameters:
       - in: path
         name: id
@@ -2801,8 +2855,8 @@ paths:
   /api/v1/iam/users/{id}/put-inline-policy/:
     post:
       operationId: iam_users_put_inline_policy_create
-      description: Adds an inline policy, or replaces the one of this name.
-      summary: Adds an inline policy, or replaces the one of this name
+      description: Add an inline policy, or replace the one with the same name.
+      summary: Add an inline policy, or replace the one with the same name
       parameters:
       - in: path
         name: id
@@ -2843,7 +2897,8 @@ paths:
   /api/v1/leases/:
     get:
       operationId: leases_list
-      description: 'Leases of the region''s periodic jobs: holder, expiry and progress.'
+      description: Leases assign the region's periodic jobs to nodes. Each shows its
+        holder, expiry time and progress.
       summary: List leases of periodic jobs
       parameters:
       - name: cursor
@@ -2881,7 +2936,8 @@ paths:
   /api/v1/leases/{name}/:
     get:
       operationId: leases_retrieve
-      description: 'Leases of the region''s periodic jobs: holder, expiry and progress.'
+      description: Leases assign the region's periodic jobs to nodes. Each shows its
+        holder, expiry time and progress.
       summary: Show a lease
       parameters:
       - in: path
@@ -2911,8 +2967,8 @@ paths:
   /api/v1/logs/:
     get:
       operationId: logs_list
-      description: Lists recent log lines of all nodes, newest first.
-      summary: Lists recent log lines of all nodes, newest first
+      description: List recent log lines of all nodes, newest first.
+      summary: List recent log lines of all nodes, newest first
       parameters:
       - name: cursor
         required: false
@@ -2990,10 +3046,9 @@ paths:
   /api/v1/metrics/:
     get:
       operationId: metrics_list
-      description: Metrics of the node that answers, as its page `/metrics` has them
-        for Prometheus.
-      summary: Metrics of the node that answers, as its page `/metrics` has them for
-        Prometheus
+      description: List the metrics of the responding node. These are the values that
+        its `/metrics` page exposes to Prometheus.
+      summary: List the metrics of the responding node
       parameters:
       - in: query
         name: name
@@ -3027,7 +3082,8 @@ paths:
   /api/v1/nodes/:
     get:
       operationId: nodes_list
-      description: 'All registered nodes. Their membership state and data: `/api/v1/cluster/`.'
+      description: Nodes are the registered servers. See `/api/v1/cluster/` for their
+        membership state and stored data.
       summary: List nodes
       parameters:
       - in: query
@@ -3085,7 +3141,8 @@ paths:
   /api/v1/nodes/{node_id}/:
     get:
       operationId: nodes_retrieve
-      description: 'All registered nodes. Their membership state and data: `/api/v1/cluster/`.'
+      description: Nodes are the registered servers. See `/api/v1/cluster/` for their
+        membership state and stored data.
       summary: Show a node
       parameters:
       - in: path
@@ -3114,9 +3171,9 @@ paths:
   /api/v1/nodes/{node_id}/drain/:
     post:
       operationId: nodes_drain_create
-      description: 'Drains (decommissions) the node: its shards move to other nodes
-        while it keeps serving.'
-      summary: Drains (decommissions) the node
+      description: Drain (decommission) the node. Its shards move to other nodes while
+        it continues to serve requests.
+      summary: Drain (decommission) the node
       parameters:
       - in: path
         name: node_id
@@ -3155,9 +3212,9 @@ paths:
   /api/v1/nodes/{node_id}/keep/:
     post:
       operationId: nodes_keep_create
-      description: Cancels a drain, or takes back a removed node; shards return to
-        it by rebalancing.
-      summary: Cancels a drain, or takes back a removed node
+      description: Cancel a drain, or reinstate a removed node. Rebalancing moves
+        shards back to it.
+      summary: Cancel a drain, or reinstate a removed node
       parameters:
       - in: path
         name: node_id
@@ -3191,9 +3248,9 @@ paths:
   /api/v1/nodes/{node_id}/remove/:
     post:
       operationId: nodes_remove_create
-      description: Removes a drained node, which then refuses to start; 409 while
-        it still has shards.
-      summary: Removes a drained node, which then refuses to start
+      description: Remove a drained node. It then refuses to start. The request fails
+        with 409 while the node has shards.
+      summary: Remove a drained node
       parameters:
       - in: path
         name: node_id
@@ -3310,7 +3367,7 @@ paths:
   /api/v1/policies/:
     get:
       operationId: policies_list
-      description: As `/api/v1/grants/`, by its first name.
+      description: This is a deprecated alias of `/api/v1/grants/`.
       summary: List grants
       parameters:
       - in: query
@@ -3368,7 +3425,7 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: policies_create
-      description: As `/api/v1/grants/`, by its first name.
+      description: This is a deprecated alias of `/api/v1/grants/`.
       summary: Create a grant
       tags:
       - policies
@@ -3404,7 +3461,7 @@ paths:
   /api/v1/policies/{id}/:
     get:
       operationId: policies_retrieve
-      description: As `/api/v1/grants/`, by its first name.
+      description: This is a deprecated alias of `/api/v1/grants/`.
       summary: Show a grant
       parameters:
       - in: path
@@ -3434,7 +3491,7 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: policies_destroy
-      description: As `/api/v1/grants/`, by its first name.
+      description: This is a deprecated alias of `/api/v1/grants/`.
       summary: Delete a grant
       parameters:
       - in: path
@@ -3467,8 +3524,10 @@ paths:
   /api/v1/regions/:
     get:
       operationId: regions_list
-      description: Create a region before its first node starts, and delete it after
-        its last one was removed.
+      description: |-
+        A region is a group of nodes that share a regional database.
+
+        Create it before its first node starts, and delete it after its last node has been removed.
       summary: List regions
       parameters:
       - name: cursor
@@ -3505,8 +3564,10 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: regions_create
-      description: Create a region before its first node starts, and delete it after
-        its last one was removed.
+      description: |-
+        A region is a group of nodes that share a regional database.
+
+        Create it before its first node starts, and delete it after its last node has been removed.
       summary: Create a region
       tags:
       - regions
@@ -3541,8 +3602,10 @@ paths:
   /api/v1/regions/{name}/:
     get:
       operationId: regions_retrieve
-      description: Create a region before its first node starts, and delete it after
-        its last one was removed.
+      description: |-
+        A region is a group of nodes that share a regional database.
+
+        Create it before its first node starts, and delete it after its last node has been removed.
       summary: Show a region
       parameters:
       - in: path
@@ -3571,8 +3634,10 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: regions_destroy
-      description: Create a region before its first node starts, and delete it after
-        its last one was removed.
+      description: |-
+        A region is a group of nodes that share a regional database.
+
+        Create it before its first node starts, and delete it after its last node has been removed.
       summary: Delete a region
       parameters:
       - in: path
@@ -3604,7 +3669,10 @@ paths:
   /api/v1/remotes/:
     get:
       operationId: remotes_list
-      description: Replication rules name them as `arn:minio:replication::NAME:BUCKET`.
+      description: |-
+        Remotes are external S3 endpoints for replication.
+
+        Rules refer to them as `arn:minio:replication::NAME:BUCKET`.
       summary: List remote S3 endpoints
       parameters:
       - name: cursor
@@ -3653,7 +3721,10 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: remotes_create
-      description: Replication rules name them as `arn:minio:replication::NAME:BUCKET`.
+      description: |-
+        Remotes are external S3 endpoints for replication.
+
+        Rules refer to them as `arn:minio:replication::NAME:BUCKET`.
       summary: Create a remote S3 endpoint
       tags:
       - remotes
@@ -3688,7 +3759,10 @@ paths:
   /api/v1/remotes/{id}/:
     get:
       operationId: remotes_retrieve
-      description: Replication rules name them as `arn:minio:replication::NAME:BUCKET`.
+      description: |-
+        Remotes are external S3 endpoints for replication.
+
+        Rules refer to them as `arn:minio:replication::NAME:BUCKET`.
       summary: Show a remote S3 endpoint
       parameters:
       - in: path
@@ -3717,7 +3791,10 @@ paths:
           $ref: '#/components/responses/Problem'
     patch:
       operationId: remotes_partial_update
-      description: Replication rules name them as `arn:minio:replication::NAME:BUCKET`.
+      description: |-
+        Remotes are external S3 endpoints for replication.
+
+        Rules refer to them as `arn:minio:replication::NAME:BUCKET`.
       summary: Change a remote S3 endpoint
       parameters:
       - in: path
@@ -3757,7 +3834,10 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: remotes_destroy
-      description: Replication rules name them as `arn:minio:replication::NAME:BUCKET`.
+      description: |-
+        Remotes are external S3 endpoints for replication.
+
+        Rules refer to them as `arn:minio:replication::NAME:BUCKET`.
       summary: Delete a remote S3 endpoint
       parameters:
       - in: path
@@ -3789,8 +3869,9 @@ paths:
   /api/v1/repair/:
     get:
       operationId: repair_retrieve
-      description: Stores, their scans, pending repairs, and what needs an operator.
-      summary: Stores, their scans, pending repairs, and what needs an operator
+      description: Show the repair status. It covers stores, their scans, pending
+        repairs and problems that need an operator.
+      summary: Show the repair status
       tags:
       - repair
       security:
@@ -3810,9 +3891,9 @@ paths:
   /api/v1/repair/pause/:
     post:
       operationId: repair_pause
-      description: Pauses all repairs, drains and rebalancing of the region, within
-        seconds.
-      summary: Pauses all repairs, drains and rebalancing of the region, within seconds
+      description: Pause all repairs, drains and rebalancing in the region. This takes
+        effect within seconds.
+      summary: Pause all repairs, drains and rebalancing in the region
       tags:
       - repair
       security:
@@ -3840,8 +3921,8 @@ paths:
   /api/v1/repair/resume/:
     post:
       operationId: repair_resume
-      description: Resumes repairs, drains and rebalancing.
-      summary: Resumes repairs, drains and rebalancing
+      description: Resume repairs, drains and rebalancing.
+      summary: Resume repairs, drains and rebalancing
       tags:
       - repair
       security:
@@ -3869,9 +3950,9 @@ paths:
   /api/v1/repair/run/:
     post:
       operationId: repair_run
-      description: Starts scrubs and the scans for missing shards and orphan files
-        now; damage is repaired.
-      summary: Starts scrubs and the scans for missing shards and orphan files now
+      description: Start scrubs and the scans for missing shards and orphan files.
+        Any damage that they find is repaired.
+      summary: Start scrubs and the scans for missing shards and orphan files
       tags:
       - repair
       requestBody:
@@ -3942,7 +4023,8 @@ paths:
   /api/v1/statistics/:
     get:
       operationId: statistics_list
-      description: Of the node's region, or of one bucket, tenant or node in it.
+      description: Return the statistics of the node's region, or of one bucket, tenant
+        or node in it.
       summary: Requests, latency and capacity over time
       parameters:
       - in: query
@@ -4007,7 +4089,8 @@ paths:
   /api/v1/stores/:
     get:
       operationId: stores_list
-      description: Data paths of nodes; `number` is what the metadata of objects records.
+      description: Stores are the storage paths of nodes. Object metadata refers to
+        a store by its `number`.
       summary: List stores
       parameters:
       - name: cursor
@@ -4057,7 +4140,8 @@ paths:
   /api/v1/stores/{store_id}/:
     get:
       operationId: stores_retrieve
-      description: Data paths of nodes; `number` is what the metadata of objects records.
+      description: Stores are the storage paths of nodes. Object metadata refers to
+        a store by its `number`.
       summary: Show a store
       parameters:
       - in: path
@@ -4085,7 +4169,8 @@ paths:
           $ref: '#/components/responses/Problem'
     patch:
       operationId: stores_partial_update
-      description: Data paths of nodes; `number` is what the metadata of objects records.
+      description: Stores are the storage paths of nodes. Object metadata refers to
+        a store by its `number`.
       summary: Change a store
       parameters:
       - in: path
@@ -4125,8 +4210,9 @@ paths:
   /api/v1/stores/{store_id}/keep/:
     post:
       operationId: stores_keep_create
-      description: Cancels a removal; shards that have moved stay where they are.
-      summary: Cancels a removal
+      description: Cancel the removal of a store. Shards that have already moved stay
+        where they are.
+      summary: Cancel the removal of a store
       parameters:
       - in: path
         name: store_id
@@ -4160,9 +4246,9 @@ paths:
   /api/v1/stores/{store_id}/remove/:
     post:
       operationId: stores_remove_create
-      description: 'Removes the store: its shards move to others, and it is `removed`
-        once none is left.'
-      summary: Removes the store
+      description: Remove the store. Its shards move to other stores, and its state
+        becomes `removed` once it is empty.
+      summary: Remove the store
       parameters:
       - in: path
         name: store_id
@@ -4201,7 +4287,7 @@ paths:
   /api/v1/tasks/:
     get:
       operationId: tasks_list
-      description: Oldest first.
+      description: List background tasks, oldest first.
       summary: List background tasks
       parameters:
       - name: cursor
@@ -4294,7 +4380,8 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: tasks_destroy
-      description: Discards a dead task; its work is never done.
+      description: Discard a task that has failed permanently. Its work will not be
+        done.
       summary: Delete a background task
       parameters:
       - in: query
@@ -4331,8 +4418,9 @@ paths:
   /api/v1/tasks/{id}/requeue/:
     post:
       operationId: tasks_requeue_create
-      description: Retries the task now; the response is the task that does the work.
-      summary: Retries the task now
+      description: Retry the task now. The response describes the task that will do
+        the work.
+      summary: Retry the task now
       parameters:
       - in: path
         name: id
@@ -4367,8 +4455,9 @@ paths:
   /api/v1/tasks/requeue/:
     post:
       operationId: tasks_requeue_kind
-      description: Retries all dead tasks of a kind, at most 10,000 at once.
-      summary: Retries all dead tasks of a kind, at most 10,000 at once
+      description: Retry the permanently failed tasks of one kind. A request retries
+        at most 10,000.
+      summary: Retry the permanently failed tasks of one kind
       tags:
       - tasks
       requestBody:
@@ -4403,10 +4492,10 @@ paths:
     get:
       operationId: tenants_list
       description: |-
-        Disabling a tenant disables all its credentials within a second and keeps its data.
+        Tenants are isolated accounts. Disabling one disables its credentials within a second and retains its data.
 
-        `quota_bytes` and `quota_objects` limit all its buckets together, the other limits
-        are rates per node; null: unlimited.
+        `quota_bytes` and `quota_objects` limit all of its buckets together. The rate limits apply per node. Null means
+        unlimited.
       summary: List tenants
       parameters:
       - name: cursor
@@ -4456,10 +4545,10 @@ paths:
     post:
       operationId: tenants_create
       description: |-
-        Disabling a tenant disables all its credentials within a second and keeps its data.
+        Tenants are isolated accounts. Disabling one disables its credentials within a second and retains its data.
 
-        `quota_bytes` and `quota_objects` limit all its buckets together, the other limits
-        are rates per node; null: unlimited.
+        `quota_bytes` and `quota_objects` limit all of its buckets together. The rate limits apply per node. Null means
+        unlimited.
       summary: Create a tenant
       tags:
       - tenants
@@ -4495,10 +4584,10 @@ paths:
     get:
       operationId: tenants_retrieve
       description: |-
-        Disabling a tenant disables all its credentials within a second and keeps its data.
+        Tenants are isolated accounts. Disabling one disables its credentials within a second and retains its data.
 
-        `quota_bytes` and `quota_objects` limit all its buckets together, the other limits
-        are rates per node; null: unlimited.
+        `quota_bytes` and `quota_objects` limit all of its buckets together. The rate limits apply per node. Null means
+        unlimited.
       summary: Show a tenant
       parameters:
       - in: path
@@ -4528,10 +4617,10 @@ paths:
     patch:
       operationId: tenants_partial_update
       description: |-
-        Disabling a tenant disables all its credentials within a second and keeps its data.
+        Tenants are isolated accounts. Disabling one disables its credentials within a second and retains its data.
 
-        `quota_bytes` and `quota_objects` limit all its buckets together, the other limits
-        are rates per node; null: unlimited.
+        `quota_bytes` and `quota_objects` limit all of its buckets together. The rate limits apply per node. Null means
+        unlimited.
       summary: Change a tenant
       parameters:
       - in: path
@@ -4572,10 +4661,10 @@ paths:
     delete:
       operationId: tenants_destroy
       description: |-
-        Disabling a tenant disables all its credentials within a second and keeps its data.
+        Tenants are isolated accounts. Disabling one disables its credentials within a second and retains its data.
 
-        `quota_bytes` and `quota_objects` limit all its buckets together, the other limits
-        are rates per node; null: unlimited.
+        `quota_bytes` and `quota_objects` limit all of its buckets together. The rate limits apply per node. Null means
+        unlimited.
       summary: Delete a tenant
       parameters:
       - in: path
@@ -4607,8 +4696,8 @@ paths:
   /api/v1/token/:
     post:
       operationId: token_create
-      description: 'The token goes into `Authorization: Token ...`; it acts with its
-        user''s role.'
+      description: 'Exchange a user name and password for a token with that user''s
+        role. Send it as `Authorization: Token ...`.'
       summary: Get a token for a user name and password
       tags:
       - token
@@ -4639,7 +4728,8 @@ paths:
   /api/v1/users/:
     get:
       operationId: users_list
-      description: The last active super admin can be neither deleted nor demoted.
+      description: Console users sign in to the console and this API. The last active
+        super admin cannot be deleted or demoted.
       summary: List console users
       parameters:
       - name: cursor
@@ -4692,7 +4782,8 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: users_create
-      description: The last active super admin can be neither deleted nor demoted.
+      description: Console users sign in to the console and this API. The last active
+        super admin cannot be deleted or demoted.
       summary: Create a console user
       tags:
       - users
@@ -4727,7 +4818,8 @@ paths:
   /api/v1/users/{username}/:
     get:
       operationId: users_retrieve
-      description: The last active super admin can be neither deleted nor demoted.
+      description: Console users sign in to the console and this API. The last active
+        super admin cannot be deleted or demoted.
       summary: Show a console user
       parameters:
       - in: path
@@ -4756,7 +4848,8 @@ paths:
           $ref: '#/components/responses/Problem'
     patch:
       operationId: users_partial_update
-      description: The last active super admin can be neither deleted nor demoted.
+      description: Console users sign in to the console and this API. The last active
+        super admin cannot be deleted or demoted.
       summary: Change a console user
       parameters:
       - in: path
@@ -4796,7 +4889,8 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: users_destroy
-      description: The last active super admin can be neither deleted nor demoted.
+      description: Console users sign in to the console and this API. The last active
+        super admin cannot be deleted or demoted.
       summary: Delete a console user
       parameters:
       - in: path
@@ -4828,8 +4922,9 @@ paths:
   /api/v1/users/{username}/set-password/:
     post:
       operationId: users_set_password_create
-      description: Sets a new password; the user's sessions and token end.
-      summary: Sets a new password
+      description: Set a new password. This ends the user's sessions and revokes the
+        user's token.
+      summary: Set a new password
       parameters:
       - in: path
         name: username
@@ -4866,8 +4961,8 @@ paths:
   /api/v1/webhooks/:
     get:
       operationId: webhooks_list
-      description: Buckets name them as `arn:aws:sns:REGION:TENANT:NAME` in their
-        notification configurations.
+      description: Webhooks receive bucket events. Notification configurations refer
+        to them as `arn:aws:sns:REGION:TENANT:NAME`.
       summary: List webhooks
       parameters:
       - name: cursor
@@ -4920,8 +5015,8 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: webhooks_create
-      description: Buckets name them as `arn:aws:sns:REGION:TENANT:NAME` in their
-        notification configurations.
+      description: Webhooks receive bucket events. Notification configurations refer
+        to them as `arn:aws:sns:REGION:TENANT:NAME`.
       summary: Create a webhook
       tags:
       - webhooks
@@ -4956,8 +5051,8 @@ paths:
   /api/v1/webhooks/{id}/:
     get:
       operationId: webhooks_retrieve
-      description: Buckets name them as `arn:aws:sns:REGION:TENANT:NAME` in their
-        notification configurations.
+      description: Webhooks receive bucket events. Notification configurations refer
+        to them as `arn:aws:sns:REGION:TENANT:NAME`.
       summary: Show a webhook
       parameters:
       - in: path
@@ -4986,8 +5081,8 @@ paths:
           $ref: '#/components/responses/Problem'
     patch:
       operationId: webhooks_partial_update
-      description: Buckets name them as `arn:aws:sns:REGION:TENANT:NAME` in their
-        notification configurations.
+      description: Webhooks receive bucket events. Notification configurations refer
+        to them as `arn:aws:sns:REGION:TENANT:NAME`.
       summary: Change a webhook
       parameters:
       - in: path
@@ -5027,8 +5122,8 @@ paths:
           $ref: '#/components/responses/Problem'
     delete:
       operationId: webhooks_destroy
-      description: Buckets name them as `arn:aws:sns:REGION:TENANT:NAME` in their
-        notification configurations.
+      description: Webhooks receive bucket events. Notification configurations refer
+        to them as `arn:aws:sns:REGION:TENANT:NAME`.
       summary: Delete a webhook
       parameters:
       - in: path
@@ -5060,8 +5155,9 @@ paths:
   /api/v1/webhooks/{id}/reset-secret/:
     post:
       operationId: webhooks_reset_secret_create
-      description: Replaces the secret; later messages are signed with the new one.
-      summary: Replaces the secret
+      description: Replace the webhook's secret. Later messages are signed with the
+        new one.
+      summary: Replace the webhook's secret
       parameters:
       - in: path
         name: id
@@ -5097,8 +5193,8 @@ components:
   schemas:
     App:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -5130,8 +5226,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     AppChange:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -5161,8 +5257,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     AppRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         tenant:
           type: string
@@ -5264,8 +5360,8 @@ components:
         password: correct-horse-battery
     Bucket:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -5352,8 +5448,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     BucketChange:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -5439,8 +5535,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     BucketRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         name:
           type: string
@@ -5692,8 +5788,8 @@ components:
         advice: ''
     Credential:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -5743,8 +5839,8 @@ components:
         rotated_at: '2026-01-31T09:30:00Z'
     CredentialRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         app:
           oneOf:
@@ -5820,8 +5916,8 @@ components:
         notices: []
     EncryptionKey:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: string
@@ -5853,8 +5949,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     EncryptionKeyChange:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: string
@@ -5885,8 +5981,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     EncryptionKeyRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         tenant:
           type: string
@@ -5992,8 +6088,8 @@ components:
         next_token: null
     Grant:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -6036,8 +6132,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     GrantRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         app:
           oneOf:
@@ -6171,8 +6267,8 @@ components:
         partial: ''
     IamGroup:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -6226,8 +6322,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     IamGroupChange:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -6282,8 +6378,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     IamGroupRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         tenant:
           type: string
@@ -6307,8 +6403,8 @@ components:
         path: /
     IamPolicy:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -6372,8 +6468,8 @@ components:
         updated_at: '2026-01-31T09:30:00Z'
     IamPolicyChange:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -6440,8 +6536,8 @@ components:
         updated_at: '2026-01-31T09:30:00Z'
     IamPolicyRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         tenant:
           type: string
@@ -6510,7 +6606,7 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     IamRole:
       type: object
-      description: Of users and roles.
+      description: An IAM user or role, which can have tags and a permissions boundary.
       properties:
         id:
           type: integer
@@ -6597,7 +6693,7 @@ components:
         permissions_boundary: null
     IamRoleChange:
       type: object
-      description: Of users and roles.
+      description: An IAM user or role, which can have tags and a permissions boundary.
       properties:
         id:
           type: integer
@@ -6684,7 +6780,7 @@ components:
         permissions_boundary: null
     IamRoleRequest:
       type: object
-      description: Of users and roles.
+      description: An IAM user or role, which can have tags and a permissions boundary.
       properties:
         tenant:
           type: string
@@ -6742,7 +6838,7 @@ components:
         permissions_boundary: null
     IamUser:
       type: object
-      description: Of users and roles.
+      description: An IAM user or role, which can have tags and a permissions boundary.
       properties:
         id:
           type: integer
@@ -6814,7 +6910,7 @@ components:
         - developers
     IamUserChange:
       type: object
-      description: Of users and roles.
+      description: An IAM user or role, which can have tags and a permissions boundary.
       properties:
         id:
           type: integer
@@ -6887,7 +6983,7 @@ components:
         - developers
     IamUserRequest:
       type: object
-      description: Of users and roles.
+      description: An IAM user or role, which can have tags and a permissions boundary.
       properties:
         tenant:
           type: string
@@ -6922,8 +7018,8 @@ components:
         permissions_boundary: null
     InlinePolicyNameRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         name:
           type: string
@@ -6935,8 +7031,8 @@ components:
         name: read-photos
     InlinePolicyRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         name:
           type: string
@@ -6993,8 +7089,8 @@ components:
         secret: shown only here
     KindRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         kind:
           type: string
@@ -7155,8 +7251,8 @@ components:
         advice: ''
     MemberRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         user:
           type: string
@@ -7736,8 +7832,8 @@ components:
         found: {}
     PasswordRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         password:
           type: string
@@ -7749,8 +7845,8 @@ components:
         password: correct-horse-battery
     PatchedAppChangeRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         enabled:
           type: boolean
@@ -7758,8 +7854,8 @@ components:
         enabled: true
     PatchedBucketChangeRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         public_read:
           type: boolean
@@ -7785,8 +7881,8 @@ components:
         quota_bytes: 1099511627776
     PatchedCredentialRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         app:
           oneOf:
@@ -7799,8 +7895,8 @@ components:
         enabled: false
     PatchedEncryptionKeyChangeRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         enabled:
           type: boolean
@@ -7808,8 +7904,8 @@ components:
         enabled: true
     PatchedIamGroupChangeRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         name:
           type: string
@@ -7825,8 +7921,8 @@ components:
         name: engineers
     PatchedIamPolicyChangeRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         document:
           type: object
@@ -7851,7 +7947,7 @@ components:
             Resource: arn:aws:s3:::photos/*
     PatchedIamRoleChangeRequest:
       type: object
-      description: Of users and roles.
+      description: An IAM user or role, which can have tags and a permissions boundary.
       properties:
         description:
           type: string
@@ -7879,7 +7975,7 @@ components:
         max_session_seconds: 7200
     PatchedIamUserChangeRequest:
       type: object
-      description: Of users and roles.
+      description: An IAM user or role, which can have tags and a permissions boundary.
       properties:
         name:
           type: string
@@ -7904,8 +8000,8 @@ components:
         permissions_boundary: acme/read-photos
     PatchedRemoteChangeRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         name:
           type: string
@@ -7937,8 +8033,8 @@ components:
         secret_key: never shown again
     PatchedStoreRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         fixed_weight:
           type: number
@@ -8009,8 +8105,8 @@ components:
         requests_per_second: 500
     PatchedUserChangeRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         email:
           title: Email address
@@ -8036,8 +8132,8 @@ components:
         role: ReadOnlyViewer
     PatchedWebhookChangeRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         url:
           type: string
@@ -8103,8 +8199,8 @@ components:
         revoked: null
     PolicyNameRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         policy:
           type: string
@@ -8117,8 +8213,8 @@ components:
         policy: aws/AmazonS3ReadOnlyAccess
     PresignRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         key:
           type: string
@@ -8239,7 +8335,8 @@ components:
         oldest_seconds: null
     Redundancy:
       type: object
-      description: Objects, and parts of large ones.
+      description: The number of objects with reduced redundancy. Each part of a large
+        object counts separately.
       properties:
         degraded:
           type: integer
@@ -8269,8 +8366,8 @@ components:
         exact: false
     Region:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -8292,8 +8389,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     RegionRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         name:
           type: string
@@ -8305,8 +8402,8 @@ components:
         name: eu-west-1
     Remote:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -8352,8 +8449,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     RemoteChange:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -8399,8 +8496,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     RemoteRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         tenant:
           type: string
@@ -8443,8 +8540,8 @@ components:
         secret_key: never shown again
     RemovalRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         force:
           type: boolean
@@ -8474,8 +8571,8 @@ components:
         - ''
     RepairRunRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         stores:
           type: array
@@ -8685,8 +8782,8 @@ components:
           message: ''
     SearchRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         bucket:
           type: string
@@ -8829,8 +8926,8 @@ components:
         capacity_bytes: 4000787030016
     Store:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -9166,8 +9263,8 @@ components:
       type: string
     Tenant:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -9332,8 +9429,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     TenantRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         name:
           type: string
@@ -9357,7 +9454,8 @@ components:
         email: ops@example.com
     UnusualStores:
       type: object
-      description: Numbers of stores.
+      description: The stores that are full, unavailable, being removed or read-only,
+        identified by store number.
       properties:
         full:
           type: array
@@ -9387,8 +9485,8 @@ components:
         read_only: []
     User:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -9442,8 +9540,8 @@ components:
         date_joined: '2026-01-31T09:30:00Z'
     UserChange:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -9497,8 +9595,8 @@ components:
         date_joined: '2026-01-31T09:30:00Z'
     UserRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         username:
           type: string
@@ -9535,8 +9633,8 @@ components:
         password: correct-horse-battery
     VersionNumberRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         version:
           type: integer
@@ -9548,8 +9646,8 @@ components:
         version: 0
     Webhook:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -9590,8 +9688,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     WebhookChange:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         id:
           type: integer
@@ -9629,8 +9727,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     WebhookRequest:
       type: object
-      description: 'Mix into the serializer of a request, before its base. What replies
-        have may be sent back: it is ignored.'
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
       properties:
         tenant:
           type: string
