@@ -124,3 +124,18 @@ def test_inline_policies_have_a_length_together(s3_node: S3Node, iam: Any) -> No
     more = {"UserName": user, "PolicyName": "two", "PolicyDocument": half}
     assert refusal(iam.put_user_policy, **more) == (409, "LimitExceeded")
     assert iam.list_user_policies(UserName=user)["PolicyNames"] == ["one"]
+
+
+def test_a_tenant_does_not_see_how_others_use_a_policy_of_aws(s3_node: S3Node, iam: Any) -> None:
+    arn, user = "arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess", name("user")
+
+    def counts() -> list[int]:
+        found = [client.get_policy(PolicyArn=arn)["Policy"] for client in (iam, s3_node.other.client("iam"))]
+        return [one[field] for one in found for field in ("AttachmentCount", "PermissionsBoundaryUsageCount")]
+
+    before = counts()
+    iam.create_user(UserName=user, PermissionsBoundary=arn)
+    iam.attach_user_policy(UserName=user, PolicyArn=arn)
+    assert [new - old for old, new in zip(before, counts(), strict=True)] == [1, 1, 0, 0]
+    iam.detach_user_policy(UserName=user, PolicyArn=arn)
+    iam.delete_user(UserName=user)

@@ -125,7 +125,8 @@ def delete(policy: IamPolicy, *, origin: Origin) -> None:
     """Delete a policy. Raises `InUse` if it is attached, is a permissions boundary, or has non-default versions."""
     with transaction.atomic():
         row = _locked(policy)
-        users = attachments(row) + boundaries(row)
+        assert row.tenant_id is not None, "an AWS managed policy cannot be locked"
+        users = attachments(row, row.tenant_id) + boundaries(row, row.tenant_id)
         if users or row.versions.count() > 1:
             versions = row.versions.count() - 1
             raise InUse("policy", row.name, f"{users} users, groups and roles, and {versions} other versions")
@@ -133,12 +134,14 @@ def delete(policy: IamPolicy, *, origin: Origin) -> None:
         row.delete()
 
 
-def attachments(policy: IamPolicy) -> int:
-    return policy.apps.count() + policy.groups.count() + policy.roles.count()
+def attachments(policy: IamPolicy, tenant_id: int) -> int:
+    """Count the tenant's users, groups and roles that have the policy. AWS's policies are shared by all tenants."""
+    return sum(rows.filter(tenant_id=tenant_id).count() for rows in (policy.apps, policy.groups, policy.roles))
 
 
-def boundaries(policy: IamPolicy) -> int:
-    return policy.bounded_apps.count() + policy.bounded_roles.count()
+def boundaries(policy: IamPolicy, tenant_id: int) -> int:
+    """Count the tenant's users and roles that have the policy as their permissions boundary."""
+    return sum(rows.filter(tenant_id=tenant_id).count() for rows in (policy.bounded_apps, policy.bounded_roles))
 
 
 def _check(text: str) -> None:
