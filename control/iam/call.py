@@ -163,16 +163,23 @@ class Call:
     def policy(self, parameter: str = "PolicyArn") -> IamPolicy:
         return self.policy_of(self.text(parameter))
 
-    def policy_of(self, arn: str) -> IamPolicy:
-        """Return the tenant's or AWS's managed policy with this ARN. Raises `NoSuchResource` if there is none."""
+    def policy_of(self, arn: str, role_tenant: Tenant | None = None) -> IamPolicy:
+        """Return the tenant's or AWS's managed policy with this ARN. Raises `NoSuchResource` if there is none.
+
+        An unsigned request has no tenant of its own, and uses that of the role that it assumes.
+        """
         match = _POLICY_ARN.fullmatch(arn)
         if match is None:
             raise InvalidArgument("policyArn", arn[:256], "it is no ARN of a policy.")
         account, path, name = match.groups()
         if account == "aws":
             return managed.of_aws(name)
-        found = IamPolicy.objects.select_related("tenant").filter(tenant=self.tenant, name=name, path=path).first()
-        if found is None or account != self.account:
+        if role_tenant is not None and self._request.principal is None:
+            tenant, own_account = role_tenant, self.deployment.account_of(role_tenant.name)
+        else:
+            tenant, own_account = self.tenant, self.account
+        found = IamPolicy.objects.select_related("tenant").filter(tenant=tenant, name=name, path=path).first()
+        if found is None or account != own_account:
             raise NoSuchResource("policy", arn)
         return found
 

@@ -126,7 +126,7 @@ def role_session(call: Call, role: IamRole, handover: Handover, *, most_seconds:
     if _SESSION_NAME.fullmatch(name) is None:
         raise InvalidArgument("roleSessionName", name[:64], "2 to 64 letters, digits and _+=,.@- are allowed.")
     seconds = _duration(call, _HOUR_SECONDS, most_seconds)
-    policies = session_policies(call)
+    policies = session_policies(call, role)
     said = issue(call, PrincipalKind.ROLE, str(role.pk), name, seconds, policies=policies, handover=handover)
     if handover.source_identity:
         said["SourceIdentity"] = handover.source_identity
@@ -135,7 +135,7 @@ def role_session(call: Call, role: IamRole, handover: Handover, *, most_seconds:
     return {**said, "AssumedRoleUser": {"AssumedRoleId": f"{unique_id('AROA', role.pk)}:{name}", "Arn": arn}}
 
 
-def session_policies(call: Call) -> tuple[str, ...] | None:
+def session_policies(call: Call, role: IamRole | None = None) -> tuple[str, ...] | None:
     """Return the texts of the call's inline and managed session policies, or None if it has none."""
     texts = []
     if text := call.find("Policy"):
@@ -148,7 +148,7 @@ def session_policies(call: Call) -> tuple[str, ...] | None:
         arns.append(arn)
     if len(arns) > _MAX_POLICY_ARNS:
         raise InvalidArgument("policyArns", len(arns), f"{_MAX_POLICY_ARNS} at most are allowed.")
-    texts += [managed.text_of(call.policy_of(arn)) for arn in arns]
+    texts += [managed.text_of(call.policy_of(arn, role.tenant if role else None)) for arn in arns]
     return tuple(texts) or None
 
 

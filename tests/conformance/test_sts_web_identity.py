@@ -101,3 +101,15 @@ def test_an_issuer_that_cannot_be_asked(s3_node: S3Node) -> None:
     asked = {"RoleArn": role, "RoleSessionName": "ann", "WebIdentityToken": s3_node.open_id.token(sub="a", iss=url)}
     refused = refusal(s3_node.nobody.client("sts").assume_role_with_web_identity, **asked)
     assert refused == (400, "IDPCommunicationError")
+
+
+@pytest.mark.parametrize(("action", "status"), [("s3:ListAllMyBuckets", 200), ("s3:GetObject", 403)])
+def test_a_policy_of_the_roles_tenant_limits_the_session(s3_node: S3Node, role: str, action: str, status: int) -> None:
+    policy = s3_node.main.client("iam").create_policy(PolicyName=name("policy"), PolicyDocument=document(allow(action)))
+    issued = s3_node.nobody.client("sts").assume_role_with_web_identity(
+        RoleArn=role,
+        RoleSessionName="ann",
+        WebIdentityToken=s3_node.open_id.token(sub="ann", aud="app"),
+        PolicyArns=[{"arn": policy["Policy"]["Arn"]}],
+    )
+    settles(s3_node.main.with_key(issued["Credentials"]), "GET", "/", status)
