@@ -77,16 +77,17 @@ def parse_post_policy(encoded: str) -> PostPolicy:
     if not isinstance(document, dict):
         raise _invalid("Invalid JSON.")
     conditions: list[Condition] = []
-    bounds: tuple[int, int | None] = 0, None
+    ranges: list[tuple[int, int]] = []
     listed = document.get("conditions")
     if not isinstance(listed, list):
         raise _invalid("Policy missing conditions.")
     for item in listed:
         match item:
             case [str() as operator, least, most] if operator.lower() == "content-length-range":
-                bounds = _size(item, least), _size(item, most)
+                ranges.append((_size(item, least), _size(item, most)))
             case _:
                 conditions += _conditions(item)
+    bounds = max((low for low, _ in ranges), default=0), min((high for _, high in ranges), default=None)
     return PostPolicy(_expiration(document), tuple(conditions), *bounds)
 
 

@@ -159,9 +159,10 @@ def test_a_policy_is_for_one_bucket_and_a_time(s3_node: S3Node, s3: Any, bucket:
     assert_refused(s3, bucket, reply, 403, "AccessDenied")
 
 
-def test_the_file_has_the_length_that_the_policy_allows(s3_node: S3Node, s3: Any, bucket: str) -> None:
+@pytest.mark.parametrize("more", [[], [["content-length-range", 0, 10**6]]], ids=["one range", "two ranges"])
+def test_the_file_has_the_length_that_the_policy_allows(s3_node: S3Node, s3: Any, bucket: str, more: list[Any]) -> None:
     for least, most, code in ((0, 9, "EntityTooLarge"), (99, 100, "EntityTooSmall")):
-        fields = presigned(s3_node.main, bucket, Conditions=[["content-length-range", least, most]])
+        fields = presigned(s3_node.main, bucket, Conditions=[["content-length-range", least, most], *more])
         assert_refused(s3, bucket, post(s3_node.nobody, bucket, form_body(fields, FILE)), 400, code)
         assert post(s3_node.nobody, bucket, form_body(fields, bytes(most))).status == 204
         s3.delete_object(Bucket=bucket, Key="cat")
