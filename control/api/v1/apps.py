@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from django.db import transaction
 from drf_spectacular.utils import extend_schema
 from rest_framework import mixins, serializers, status, viewsets
 from rest_framework.decorators import action
@@ -119,9 +120,11 @@ class CredentialViewSet(viewsets.ModelViewSet[Credential]):
     def create(self, request: Request, *args: Any, **kwargs: Any) -> Response:
         serializer = self.get_serializer(data=request.data)
         serializer.is_valid(raise_exception=True)
-        issued = credentials.issue(
-            serializer.validated_data["app"], key_ring=installed().key_ring, origin=origin_of(request)
-        )
+        fields, origin = serializer.validated_data, origin_of(request)
+        with transaction.atomic():
+            issued = credentials.issue(fields["app"], key_ring=installed().key_ring, origin=origin)
+            if "enabled" in request.data and not fields["enabled"]:  # DRF reads an omitted form field as false.
+                credentials.set_enabled(issued.credential, enabled=False, origin=origin)
         return Response(shown_once(issued), status=status.HTTP_201_CREATED)
 
     @extend_schema(request=None, responses=IssuedCredentialSerializer)

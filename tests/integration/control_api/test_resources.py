@@ -227,3 +227,10 @@ def test_quotas_and_rates_are_fields_that_change_together_or_not_at_all(client: 
     assert (refused.status_code, "needs 6 nodes" in refused.json()["detail"]) == (400, True)
     shown = client.patch(url, {"profile": ""}, format="json").json()
     assert (shown["profile"], shown["quota_objects"]) == ("", None)
+
+
+def test_a_credential_can_be_created_disabled(client: APIClient) -> None:
+    made(client, "tenants", name="acme")
+    app = made(client, "apps", tenant="acme", name="web")["app_id"]
+    keys = [made(client, "credentials", app=app, **fields)["client_id"] for fields in ({}, {"enabled": False})]
+    assert [client.get(f"/api/v1/credentials/{key}/").json()["enabled"] for key in keys] == [True, False]
