@@ -151,7 +151,7 @@ class Attempts:
         now = time.monotonic()
         if self._ends is None:
             self._ends = now + self._session.timeout
-        longest = min(LONGEST_PAUSE_SECONDS, FIRST_PAUSE_SECONDS * 2**self._failures)
+        longest = min(LONGEST_PAUSE_SECONDS, FIRST_PAUSE_SECONDS * 2 ** min(self._failures, 32))
         pause = longest * random.uniform(0.5, 1.0)  # noqa: S311 - spreads clients, hides nothing
         if now + pause >= self._ends and not endless:
             raise error
