@@ -56,7 +56,18 @@ def script(shell: str, others: Words) -> str:
     own = {
         "": [*COMMANDS, *others.get("", ())],
         "alias": ["set", "list", "remove"],
-        "personaldb": ["create", "sync", "watch", "conflicts", "log", "verify", "repair", "restore", "project"],
+        "personaldb": [
+            "create",
+            "sync",
+            "watch",
+            "conflicts",
+            "references",
+            "log",
+            "verify",
+            "repair",
+            "restore",
+            "project",
+        ],
         "completion": ["bash", "zsh", "fish"],
     }
     following = {**others, **own}
