@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import codecs
 import json
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
@@ -24,6 +25,8 @@ _PICTURE_BYTES: Final = 1 << 20
 _TRAILING_METADATA: Final = (b"II", b"MM", b"RIFF")
 """TIFF and WebP may store their metadata after the pixels."""
 _ANSWER_BYTES: Final = MAX_TEXT_BYTES + (16 << 10)
+_DECODED_AT_ONCE: Final = 256 << 10
+"""Decoding holds the interpreter lock, so the event loop can run only between two chunks."""
 _TEXTUAL: Final = (FileKind.TEXT, FileKind.EMAIL)
 
 ReadingLimits = Limits
@@ -80,4 +83,6 @@ def encode_answer(extracted: Extracted) -> bytes:
 def _decode_answer(answer: bytes) -> Extracted:
     end = answer.index(b"\n")
     reason, detail = json.loads(answer[:end])
-    return Extracted(str(memoryview(answer)[end + 1 : -1], "utf-8"), Reason(reason) if reason else None, detail)
+    text = memoryview(answer)[end + 1 : -1]
+    chunks = (bytes(text[start : start + _DECODED_AT_ONCE]) for start in range(0, len(text), _DECODED_AT_ONCE))
+    return Extracted("".join(codecs.iterdecode(chunks, "utf-8")), Reason(reason) if reason else None, detail)

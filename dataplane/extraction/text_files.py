@@ -23,6 +23,8 @@ _XML_START: Final = re.compile(r"\s*+<(?:\?xml\s|rss\s|[^<>]*\sxmlns[:=])")
 _JSON_START: Final = re.compile(r'[\s\[]*+\{\s*+"[^"]*+"\s*+:')
 _JSON_TOKEN: Final = re.compile(r'"((?:[^"\\\n]++|\\.)*+)"?|[^\s"{}\[\],:]++')
 _JSON_ESCAPES: Final = re.compile(r'(?:\\u[0-9a-fA-F]{4}|\\["\\/bfnrt])+')
+_TERMINAL_ESCAPE: Final = re.compile(r"\x1b\[[0-9;:?]*+[A-Za-z]")
+"""The colour codes in logs end in a letter, which would become part of the next word."""
 _BASE64_PICTURE: Final = re.compile(r"(?:iVBORw0KGgo|/9j/4)[\w+/=\\]*+")
 """Notebooks store their PNG and JPEG plots in JSON strings."""
 
@@ -34,7 +36,7 @@ def read_text(data: bytes, label: Label, *, whole: bool = True) -> Pieces:
         yield Gap(Reason.DAMAGED, f"{undecodable:,} of its characters could not be decoded; {advice}")
     parts = _without_syntax(source, label)
     while some := [*islice(parts, _JOINED_AT_ONCE)]:
-        yield "".join(some)
+        yield _TERMINAL_ESCAPE.sub("", "".join(some))
 
 
 def _without_syntax(source: str, label: Label) -> Iterator[str]:

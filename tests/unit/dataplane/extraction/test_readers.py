@@ -31,7 +31,7 @@ def words(data: bytes, name: str = "", content_type: str = "binary/octet-stream"
 @pytest.mark.parametrize("content_type", ["binary/octet-stream", "video/mp2t"])
 def test_text_is_recognised_by_content(content_type: str) -> None:
     for name in ("README", "a.go", "a.ts", "a.sql", "a.rst", "a.tex", "a.ini", "a.md", "a.png"):
-        for text in ("List<Invoice> late", "A PDF begins with %PDF-1.7", "GIF89a is old", "\x1b[31m red", "one\1two"):
+        for text in ("List<Invoice> late", "A PDF begins with %PDF-1.7", "GIF89a is old", "one\1two"):
             assert words(text.encode(), name, content_type) == text
 
 
@@ -50,6 +50,10 @@ def test_text_is_recognised_by_content(content_type: str) -> None:
 )
 def test_undeclared_encodings(text: str, encoding: str) -> None:
     assert words(text.encode(encoding)) == text
+
+
+def test_colour_codes_in_logs() -> None:
+    assert words(b"\x1b[1;31mERROR\x1b[0m disk full") == "ERROR disk full"
 
 
 def test_declared_encodings() -> None:
