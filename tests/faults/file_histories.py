@@ -85,6 +85,8 @@ class Person:
         while True:
             try:
                 SharedFile(self.path, self._group, declarations).sync(policy)
+                if isinstance(self._workload, Shop):
+                    self._workload.unsent_deletions.discard(self.path)
                 return
             except DeclarationNeededError as error:
                 if isinstance(self._workload, Notes) or error.choices in asked:

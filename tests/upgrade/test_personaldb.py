@@ -108,6 +108,7 @@ def test_a_stuck_group_is_repaired(groups: Groups, node: DriveNode, tmp_path: Pa
     assert author.anvil("verify", "notes.db")[0]["unsent"] == 0
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("groups")
 def test_an_old_device_can_no_longer_stop_a_group(node: DriveNode, tmp_path: Path) -> None:
     author, phone = share(node, tmp_path, "guarded", software_or_skip(WITHOUT_MIGRATIONS))

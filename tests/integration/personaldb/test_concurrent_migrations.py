@@ -43,6 +43,17 @@ def test_a_row_that_returns_with_a_migration_is_not_duplicated(tmp_path: Path) -
     assert laptop.ask("SELECT title, body FROM notes") == [("oat milk", "edited"), ("tea", None), ("jam", None)]
 
 
+@pytest.mark.parametrize("numbering", ["AUTOINCREMENT", ""])
+def test_two_similar_rows_that_return_stay_two(tmp_path: Path, numbering: str) -> None:
+    laptop, phone = share(tmp_path, NOTES.replace("AUTOINCREMENT", numbering) + "UPDATE n SET body = 'same'")
+    (tablet := LocalDevice(tmp_path / "tablet", laptop.group)).sync()
+    laptop.run("DELETE FROM n")
+    phone.run("UPDATE n SET title = 'oat milk' WHERE id = 1")
+    tablet.run("UPDATE n SET title = 'green tea' WHERE id = 2")
+    converge(laptop, phone, tablet)
+    assert laptop.ask("SELECT title FROM n") == [("oat milk",), ("green tea",)]
+
+
 def test_equal_rows_of_a_new_table_stay_with_their_different_parents(tmp_path: Path) -> None:
     devices = share(tmp_path, NOTES)
     for device, title in zip(devices, "ab", strict=True):

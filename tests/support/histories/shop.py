@@ -51,10 +51,16 @@ _FRAMEWORKS = (
 )
 
 
+def _path(database: sqlite3.Connection) -> Path:
+    return Path(database.execute("PRAGMA database_list").fetchone()[2])
+
+
 class Shop:
     def __init__(self, chance: random.Random, seen: Counter[str]) -> None:
         self._chance, self._seen, self._ledger = chance, seen, Ledger()
         self._versions, self._framework = random_versions(chance, _MIGRATIONS), chance.choice(_FRAMEWORKS)
+        self.unsent_deletions: set[Path] = set()
+        """The files in which rows were deleted since their last successful sync."""
 
     def create(self, database: sqlite3.Connection) -> None:
         database.executescript(self._versions[0].script + self._framework.create)
@@ -74,6 +80,7 @@ class Shop:
             value = self._ledger.new_value(identity(column), row["mark"])
             database.execute(f"UPDATE {table.name} SET {column} = ? WHERE id = ?", (value, row["id"]))
         else:
+            self.unsent_deletions.add(_path(database))
             database.execute("PRAGMA foreign_keys = ON")
             database.execute(f"DELETE FROM {table.name} WHERE id = ?", (chance.choice(before[key])["id"],))
         self._ledger.note_removals(before, self._rows(database))
@@ -125,7 +132,11 @@ class Shop:
     def _migrate(self, database: sqlite3.Connection) -> None:
         if (number := self._version(database) + 1) < len(self._versions):
             record = self._framework.record.format(number=number, time=self._chance.random())
+            sequences = database.execute("SELECT seq, name FROM sqlite_sequence").fetchall()
             database.executescript(self._versions[number].script + record)
+            if _path(database) in self.unsent_deletions:
+                # A rebuild frees the numbers of these rows. That their reuse looks like an edit is a documented limit.
+                database.executemany("UPDATE sqlite_sequence SET seq = max(seq, ?) WHERE name = ?", sequences)
             self._seen["migrations"] += 1
 
     def _insert(self, database: sqlite3.Connection, key: str) -> dict[str, Any]:

@@ -148,12 +148,21 @@ class BaseCopy:
     @property
     def brought_back(self) -> set[Place]:
         """Rows that others have deleted and that are still to be sent again, since they were changed here."""
+        return self._brought_back(only_renumbered=False)
+
+    @property
+    def displaced(self) -> set[Place]:
+        """The rows of `brought_back` that have a new number, because the group has reused theirs."""
+        return self._brought_back(only_renumbered=True)
+
+    def _brought_back(self, *, only_renumbered: bool) -> set[Place]:
         last, _ = self.live_pages
         query = "SELECT document FROM _anvil_conflict WHERE entry > ?"
         found = (read_conflict(document) for (document,) in self.database.execute(query, (last,)))
         formers = reversed(self.schema.former_names)
         names = {old: name for name, column, old in formers if not column and old not in self.tables}
-        return {(names.get(one.table, one.table), one.new_key or one.key) for one in found if one.brought_back}
+        wanted = (one for one in found if one.brought_back and (one.new_key or not only_renumbered))
+        return {(names.get(one.table, one.table), one.new_key or one.key) for one in wanted}
 
     def changed_since_equal(self) -> set[Place]:
         """By entries, since the live file was last as this one."""

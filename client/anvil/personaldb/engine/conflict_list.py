@@ -104,5 +104,5 @@ def _stub(conflict: Conflict) -> str:
     """Keep only what the next send needs in order to flag a row that is brought back."""
     stub = Conflict("", (), "")
     if conflict.brought_back:
-        stub = Conflict(conflict.table, conflict.new_key or conflict.key, "", brought_back=True)
+        stub = Conflict(conflict.table, conflict.key, "", brought_back=True, new_key=conflict.new_key)
     return _CLEARED + write_conflict(stub).removeprefix("{")

@@ -96,7 +96,7 @@ class TablePair:
             return Verdict.RENAMED
         if found.is_mostly_equal and (found.equal_values > 1 or self._is_renamed_in_place(old, new, found)):
             return Verdict.RENAMED
-        is_blank = found.rows and (not found.new_values or found.new_values == 1 < found.old_values)
+        is_blank = found.rows > 1 and (not found.new_values or found.new_values == 1 < found.old_values)
         has_other_type = not found.equal and self.old.columns[old].affinity != self.new.columns[new].affinity
         return Verdict.UNRELATED if is_blank or has_other_type else Verdict.UNKNOWN
 

@@ -17,6 +17,7 @@ from anvil.personaldb.engine.merge_context import MergeContext
 from anvil.personaldb.engine.orphans import deleted_by_both, repair_references
 from anvil.personaldb.engine.renumbering import redirect_references, renumber
 from anvil.personaldb.engine.resurrected_rows import Place, most_alike
+from anvil.personaldb.engine.row_references import referring_columns
 from anvil.personaldb.format.sequences import MAX_NUMBER
 from anvil.personaldb.format.tables import Change, apply, apply_agreed, delete_row, difference, fits, merged, put_row
 from anvil.personaldb.format.values import Row, is_identical
@@ -66,13 +67,17 @@ def _unite(context: MergeContext, brought_back: Mapping[Place, Row]) -> Iterator
     for name, table in context.tables.items():
         if not table.integer_key:
             continue
+        references = {column for of, column in referring_columns(context.references) if of == name}
         coming = (key for of, key in context.history.returned if of == name and key in context.incoming[name])
         others = {key: row for key in coming if context.group_row(name, key) and (row := context.live_row(name, key))}
         for key in sorted(key for of, key in brought_back if of == name):
             row, former = context.live_row(name, key), context.base_row(name, brought_back[name, key])
             if row is None or context.group_row(name, key) is not None:
                 continue
-            if (twin := most_alike(table, (row, former or row), others)) is None:
+            is_displaced = key != brought_back[name, key] or (name, key) in context.history.displaced
+            was_reused = is_displaced or (name, key) in context.history.inserted
+            candidates = {one: others[one] for one in others if was_reused or _may_be_renumbered(context, name, one)}
+            if (twin := most_alike(table, (row, former or row), candidates, ignored=references)) is None:
                 continue
             other = others.pop(twin)
             delete_row(context.database, name, table, key)
@@ -83,6 +88,13 @@ def _unite(context: MergeContext, brought_back: Mapping[Place, Row]) -> Iterator
                 for place, value in enumerate(row)
             )
             yield from _settle(context, Change(name, "INSERT", None, mine), frozenset())
+
+
+def _may_be_renumbered(context: MergeContext, name: str, key: Row) -> bool:
+    """Return whether a returning row may have had another number, whose reuse the history shows only as an edit."""
+    if context.layout[name].autoincrement or context.base_row(name, key) is not None:
+        return False
+    return (name, key) not in context.history.inserted and (name, key) not in context.history.received()
 
 
 def _settle(context: MergeContext, change: Change, counted: frozenset[str]) -> Iterator[Conflict]:

@@ -25,6 +25,8 @@ class MergeHistory:
 
     brought_back: Collection[Place]
     """Local rows that are not new, although the base copy lacks them."""
+    displaced: Collection[Place]
+    """Those of them that an earlier merge has renumbered."""
     returned: Collection[Place]
     """Deleted rows that the incoming entries bring back."""
     inserted: Collection[Place]

@@ -133,6 +133,7 @@ def _take_across_schemas(
             created_by_both = (plan.mine.to_target.keys() & plan.theirs.to_target.keys()) - plan.origin_to_target.keys()
             history = MergeHistory(
                 renamed_places(agreed.brought_back, plan.mine.to_target, plan.origin_to_target),
+                renamed_places(agreed.displaced, plan.mine.to_target, plan.origin_to_target),
                 renamed_places(rebase.returned, plan.theirs.to_target),
                 renamed_places(rebase.inserted, plan.theirs.to_target),
                 cache(lambda: renamed_places(agreed.changed_since_equal(), plan.origin_to_target)),
@@ -202,6 +203,7 @@ def _bring_in(
             raise SyncError(f"a program changed the schema of {path} during the sync: sync again")
         history = MergeHistory(
             agreed.brought_back,
+            agreed.displaced,
             returned_in(payloads),
             inserted_in(payloads),
             cache(agreed.changed_since_equal),

@@ -55,12 +55,15 @@ def renamed_places(places: Iterable[Place], *lineages: Lineage) -> set[Place]:
     return {(names.get(table, table), key) for table, key in places}
 
 
-def most_alike(table: Table, versions: Sequence[Row], others: Mapping[Row, Row]) -> Row | None:
-    """The key of the one that shares most values with versions of a row, and one at least."""
+def most_alike(
+    table: Table, versions: Sequence[Row], others: Mapping[Row, Row], ignored: Collection[str] = ()
+) -> Row | None:
+    """Return the key of the row that shares most values, and at least one, with these versions of a row."""
+    skipped = {*table.key, *map(table.columns.index, ignored)}
 
     def shared(key: Row) -> int:
         columns = enumerate(zip(others[key], *versions, strict=True))
-        return sum(value is not None and value in known for place, (value, *known) in columns if place not in table.key)
+        return sum(value is not None and value in known for place, (value, *known) in columns if place not in skipped)
 
     found = max(sorted(others), key=shared, default=None)
     return found if found is not None and shared(found) else None

@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import astuple, dataclass, field, replace
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
@@ -220,14 +221,14 @@ class SharedFile:
             check_age(self._path, agreed)
 
     def _check_declarations(self, agreed: BaseCopy) -> None:
-        """Check the names once, against every schema that this sync will pass through."""
+        """Accept the names of any schema of the group, because an interrupted sync may have passed some of them."""
         with closing(open_live(self._path)) as live:
             schemas = [read_schema(live), agreed.schema]
         self._declarations.check_references(schemas[0])
         try:
             self._declarations.check_names(schemas)
         except SyncError:
-            entries = (entry for batch in self._new_batches(agreed) for entry in batch)
+            entries = chain((entry for _, entry in agreed.entries()), chain.from_iterable(self._new_batches(agreed)))
             documents = (one.payload for one in entries if read_statement(one.statement).kind is Kind.SCHEMA)
             self._declarations.check_names([*schemas, *map(read_document, documents)])
 
