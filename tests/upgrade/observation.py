@@ -89,6 +89,7 @@ def objects(world: World) -> Any:
         for bucket in _names(s3)
         for page in s3.get_paginator("list_object_versions").paginate(Bucket=bucket)
         for version in page.get("Versions", ())
+        if not version["Key"].startswith("_anvil/")  # A released projection could write there, but nobody can read it.
     }
 
 
