@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from dataplane.contracts import ObjectVersion
 from dataplane.indexes.compiled_query import CompiledTerm, all_of, any_of
+from dataplane.indexes.snippets import SNIPPET
 from dataplane.metadata.database.arrays import TextArray, TimeArray
 from dataplane.metadata.database.replica import Reads
 from dataplane.metadata.database.tables import INDEX_DOCUMENT, INDEX_PASSAGE, statement
@@ -18,11 +19,14 @@ _PASSAGES = f"""
     WHERE {OF_GENERATION} AND p.key = d.key AND p.written = d.written AND p.body IS NOT NULL
     """
 
+# If no passage has a term, as when only the key matches, the snippet is the beginning of the text.
+_OWN_BODY = f"CASE WHEN d.passages > 0 AND %(has_passages)s::bool THEN left(d.body, {8 * SNIPPET}) ELSE d.body END"
+
 # Rows must have the time of the hit: nobody has judged whether the caller may read another version. A branch of the
 # union runs only if those before it have found nothing.
 EXCERPTS = statement(
     f"""
-    SELECT d.key, coalesce(best.body, d.body), coalesce(best.number, 0), d.detail
+    SELECT d.key, coalesce(best.body, {_OWN_BODY}), coalesce(best.number, 0), d.detail
     FROM unnest(%(keys)s::text[], %(written)s::timestamptz[]) AS hit (key, written)
     JOIN LATERAL (
         SELECT key, written, body, detail, passages FROM {INDEX_DOCUMENT}
