@@ -91,11 +91,16 @@ class IndexDocuments:
         self._has_run = False
         self._last_walked = 0
         self._embeds = embeds
-        self._texts = DocumentTexts(objects, FileTexts())
+        self._files = FileTexts()
+        self._texts = DocumentTexts(objects, self._files)
         self._analysis = DocumentAnalysis(Stemmer(pool), with_sequences=self._words.needs_sequences)
         self._fence = FormatFence(pool)
         self._indexes = IndexRows(pool)
         self._journal = ChangedKeys(pool)
+
+    async def aclose(self) -> None:
+        """End the process that reads files. It also ends by itself when this process exits."""
+        await self._files.close()
 
     def periodic_job(self, keeper: LeaseKeeper) -> PeriodicJob:
         job = keeper.periodic(LEASE, self.run, EVERY_SECONDS, is_due=self._is_due, rest_seconds=REST_SECONDS)

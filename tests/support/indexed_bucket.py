@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import aclosing
 from typing import Any
 
 from dataplane.access.policy.scope import KeyScope
@@ -47,7 +48,8 @@ class IndexedBucket:
     async def build(self, objects: Any = None) -> None:
         """Run the indexer once."""
         builder = IndexDocuments(self.store.pool, objects or InlineObjects(), self.words)  # type: ignore[arg-type]
-        await builder.run(take_lease(self.url, LEASE))
+        async with aclosing(builder):
+            await builder.run(take_lease(self.url, LEASE))
 
     async def fill(self, texts: dict[str, str], **definition: Any) -> None:
         await self.put(texts)

@@ -9,9 +9,11 @@ output of pdftotext. The run also reports the size of the index and the time of 
 from __future__ import annotations
 
 import argparse
+import json
 import random
 import tempfile
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -57,6 +59,9 @@ def _index(version: Version, books: Sequence[Book]) -> None:
         version.s3.put_object(Bucket=BUCKET, Key=book.key, Body=book.data)
     cost = version.cost_of(partial(make_index, version.target, BUCKET))
     print(f"{version.name}: the index has {index_mib(version.node):.1f} MiB and took {cost.cpu_seconds:.0f} s of CPU.")
+    _, state = replace(version.target, bucket=BUCKET).call("GET", query={"searchIndex": ""})
+    for key, reason in json.loads(state)["failed"].items():
+        print(f"  {key} is not fully indexed: {reason}")
 
 
 def _count_found(version: Version, key: str, phrases: Sequence[str], *, explain: bool) -> int:
