@@ -68,7 +68,7 @@ class HitSerializer(serializers.Serializer[Any]):
     metadata = serializers.DictField(child=serializers.CharField(), required=False)
     tags = serializers.DictField(child=serializers.CharField(), required=False, help_text="If the filter names any.")
     snippet = serializers.CharField(required=False, help_text="Plain text from the place that matches best.")
-    partial = serializers.CharField(
+    partial = serializers.CharField(  # type: ignore[assignment]
         required=False, help_text="If only part of the object's text is indexed: what is missing."
     )
 
