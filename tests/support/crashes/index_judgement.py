@@ -37,7 +37,7 @@ class IndexJudge:
         self._s3 = Judge(app, Ledgers())
 
     def contradictions(self, bucket: str) -> Iterator[str]:
-        """While nobody writes; objects that are no text have the content type of an image."""
+        """While nobody writes; objects that are no text have a content encoding."""
         definition = state(self._app, bucket)
         there = {
             key: found
@@ -56,7 +56,7 @@ class IndexJudge:
         found = {}
         for key in (each.findtext("Key", "") for each in pages):
             reply = self._s3.asked("GET", f"/{bucket}/{key}")
-            if not reply.headers["content-type"].startswith("image/"):
+            if "content-encoding" not in reply.headers:
                 found[key] = reply.headers["etag"].strip('"'), reply.body[:COMPARED].decode()
         return found
 

@@ -58,7 +58,7 @@ class _DocumentWriter(Writer):
             (self._delete_several, 4),
             (self._delete_version, 8),
             (self._copy, 8),
-            (self._become_an_image, 4),
+            (self._claim_compression, 4),
             (self._build_again, 1),
             (self._replace_bucket, 2),
         ]
@@ -109,10 +109,10 @@ class _DocumentWriter(Writer):
     def _copy(self) -> None:
         self._ask("copy", "PUT", self._path(), headers={"x-amz-copy-source": self._path()})
 
-    def _become_an_image(self) -> None:
+    def _claim_compression(self) -> None:
         """The same bytes, but no text any more."""
         path = self._path()
-        headers = {"x-amz-copy-source": path, "x-amz-metadata-directive": "REPLACE", "Content-Type": "image/png"}
+        headers = {"x-amz-copy-source": path, "x-amz-metadata-directive": "REPLACE", "Content-Encoding": "gzip"}
         self._ask("replace metadata", "PUT", path, headers=headers)
 
     def _build_again(self) -> None:
