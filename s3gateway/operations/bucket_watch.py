@@ -117,14 +117,12 @@ async def _lines_of_all_buckets(call: Call, watches: Watches) -> AsyncGenerator[
     if tenant_id is None:
         raise S3Error("AccessDenied")
     require_events(query.events, BUCKET_CREATED, BUCKET_REMOVED)
+    if _wants_server_sent(call):
+        raise invalid_argument("Accept", CONTENT_TYPE, "Server-Sent Events are for one bucket: name it in the path.")
     async with watches.open_head(tenant_id, call.owner) as head:
         watch = TenantWatch(watches.journal, _CallerBuckets(call, tenant_id), query, watches.clock)
         if not await watch.start() and call.authorization.lists_usable:
             raise S3Error("AccessDenied")
-        if _wants_server_sent(call):
-            raise invalid_argument(
-                "Accept", CONTENT_TYPE, "Server-Sent Events are for one bucket: name it in the path."
-            )
         yield b""
         yield _KEEP_ALIVE
         sent_at = watches.clock.monotonic()

@@ -51,3 +51,8 @@ def test_all_buckets_that_the_caller_may_list_including_new_ones(s3_node: S3Node
 
         s3_node.main.client("iam").delete_access_key(UserName=user, AccessKeyId=app.access_key)
         assert list(events) == []
+
+
+def test_a_caller_who_may_list_no_bucket_is_refused(s3_node: S3Node, bucket: str) -> None:
+    _, app = new_user(s3_node, document({"Effect": "Deny", "Action": "s3:ListBucket", "Resource": "*"}))
+    assert app.raw("GET", "/", "events=s3:*").code == "AccessDenied"

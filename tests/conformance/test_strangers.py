@@ -38,7 +38,9 @@ BY_DESIGN: Final[Mapping[str, Mapping[str, tuple[int, str]]]] = {
         "ListDirectoryBuckets": (501, "NotImplemented"),
         "WriteGetObjectResponse": (501, "NotImplemented"),
     },
-    "an app without grants": {},
+    "an app without grants": {
+        "ListenAllBuckets": (400, "InvalidArgument"),  # the format is refused before any bucket is considered
+    },
 }
 """Strangers, and what is no refusal to them."""
 
