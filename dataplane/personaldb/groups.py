@@ -50,6 +50,14 @@ class Rights(Protocol):
         """Of tables or rows, by their names below the group's, those that it may not change."""
         ...
 
+    def guarded(self, tables: Sequence[str]) -> list[str]:
+        """Return the tables to which, or to whose rows, a Deny statement may apply."""
+        ...
+
+    async def first_denied(self, names: Sequence[str]) -> str | None:
+        """Return the first of these tables or rows that a Deny statement applies to."""
+        ...
+
 
 class UnreadablePayloadError(Exception):
     """The object of an earlier entry is missing, archived, or encrypted with a customer's key."""
@@ -129,6 +137,9 @@ class PersonalDbs:
         found = await self._decoded(wanted, group.tables)
         if not await rights.has_all():
             await self._judge(wanted, sorted(found), rights)
+        affected = found if wanted.kind is Kind.CHANGESET else {**group.tables, **found}
+        if guarded := rights.guarded(sorted(affected)):
+            await self._check_denials(wanted, guarded, rights)
         if wanted.kind is not Kind.CHANGESET:
             await self._try_on_rows(group, wanted, read)
         entry = await self._certified(group.uid, wanted)
@@ -193,8 +204,24 @@ class PersonalDbs:
             others = f" and {len(refused) - 1:,} more" if refused[1:] else ""
             raise NotAllowed(
                 f"you may not change the table {rows[refused[0]]!r}, nor its row {refused[0]!r}{others}. Nothing was "
-                "taken: undo that in your file, or get the right to write it"
+                "accepted: undo that in your file, or get the right to write it"
             )
+
+    async def _check_denials(self, wanted: Proposal, tables: Sequence[str], rights: Rights) -> None:
+        """Raise `NotAllowed` if a Deny applies to a changed table or row, whatever the author may do to the group.
+
+        A schema or a snapshot can change any row, so a Deny that may apply to one is enough to refuse it.
+        """
+        cause = f"a Deny statement may apply to rows of the table {tables[0]!r}"
+        if wanted.kind is not Kind.CHANGESET:
+            raise NotAllowed(f"you may not change the schema, because {cause}")
+        if (denied := await rights.first_denied(tables)) is None:
+            rows = await self._asked({"kind": ROWS, "tables": tables}, wanted.payload)
+            if len(rows) > MAX_ROWS:
+                raise NotAllowed(f"you may change at most {MAX_ROWS:,} rows at once, because {cause}")
+            denied = await rights.first_denied(list(rows))
+        if denied is not None:
+            raise NotAllowed(f"a policy denies changes to {denied!r}. Nothing was accepted: undo them in your file")
 
     async def _append(
         self, group: Group, wanted: Proposal, entry: StoredEntry, tables: dict[str, Any] | None = None

@@ -17,12 +17,12 @@ from dataplane.access.decide import Ruling, consult
 from dataplane.access.key_scope import key_scope
 from dataplane.access.policy.document import DENIES_ALL, Policy, Question
 from dataplane.access.policy.parse import parse_policy
-from dataplane.access.policy.scope import KeyScope
+from dataplane.access.policy.scope import KeyScope, scope_of_policy
 from dataplane.access.rules import NO_BLOCK, NO_RULES, BucketRules, PublicAccessBlock
 from dataplane.contracts import BucketRecord, DocumentKind
 from dataplane.errors import MalformedPolicy
 from dataplane.identity import Entitlements
-from dataplane.metadata.listings.key_ranges import Ranges
+from dataplane.metadata.listings.key_ranges import NO_KEYS, Ranges, united
 from dataplane.ports import Directory
 from s3gateway.authorization.condition_values import NOTHING_MORE, ConditionValues, Known
 from s3gateway.http.client_address import origin_of
@@ -162,6 +162,15 @@ class PolicyEvaluator:
         return key_scope(
             self._context.principal, action, bucket, rules=self.rules(bucket), question=question, shared=shared
         )
+
+    def denied_keys(self, actions: Sequence[str], bucket: BucketRecord) -> Ranges:
+        """Return an upper bound on the keys for which any policy denies the actions explicitly."""
+        question = self._question(actions, bucket.name, bucket, NOTHING_MORE)
+        policy, principal = self.rules(bucket).policy, self._context.principal
+        denied = NO_KEYS if policy is None else scope_of_policy(policy, question, bucket.name).denied
+        if principal is None or principal.policies is None:
+            return denied
+        return united([*denied, *principal.policies.denied_keys(question, bucket.name)])
 
     def _question(self, actions: Sequence[str], resource: str, bucket: BucketRecord | None, known: Known) -> Question:
         context = self._context

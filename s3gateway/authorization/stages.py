@@ -198,6 +198,11 @@ class Authorization:
         decision = decide(self._context.principal, access.action, access.resource, access.bucket, ruling)
         return decision.reason in (Reason.POLICY_DENIES, Reason.IDENTITY_DENIES)
 
+    def denied_keys(self, access: Access) -> Ranges:
+        """Return an upper bound on the keys for which `denies` is true. The key of `access` is ignored."""
+        evaluator = self._policies(access.bucket)
+        return NO_KEYS if evaluator is None else evaluator.denied_keys(access.policy_actions, access.bucket)
+
     async def allows(self, access: Access) -> bool:
         """Return whether the access is allowed, querying relationships if `may` does not allow it."""
         return self.may(access) or (await self._learn([access]) and self.may(access))

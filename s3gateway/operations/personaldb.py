@@ -6,6 +6,7 @@ who may write it may submit changes. Must not know: how changes are checked, cer
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import contextlib
 import hashlib
@@ -19,6 +20,7 @@ from anvil.personaldb.format.entries import MAX_INLINE_BYTES, MAX_PAYLOAD_BYTES,
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.contracts import ObjectVersion
 from dataplane.errors import DomainError, EntityTooLarge, InvalidArgument, Unavailable
+from dataplane.metadata.listings.key_ranges import KeyRange, common
 from dataplane.metadata.personaldb.group_rows import Group, PayloadObject, StoredEntry
 from dataplane.personaldb.groups import NotAllowed, Payload, Proposal, UnreadablePayloadError, payload_of
 from dataplane.personaldb.heads import Heads
@@ -136,7 +138,7 @@ async def delete_personal_db(call: Call) -> Response:
 
 
 class _Rights:
-    """Who may write the group may change all of it; `GROUP/TABLE` stands for a table, `GROUP/TABLE/KEY` for a row."""
+    """The caller's write permissions. `GROUP/TABLE` names a table, and `GROUP/TABLE/KEY` names a row."""
 
     def __init__(self, call: Call) -> None:
         self._call = call
@@ -148,6 +150,20 @@ class _Rights:
         call = self._call
         allowed = await call.authorization.allows_each([_writing(call, f"{call.key}/{name}") for name in names])
         return [name for name, may in zip(names, allowed, strict=True) if not may]
+
+    def guarded(self, tables: Sequence[str]) -> list[str]:
+        call = self._call
+        denied = call.authorization.denied_keys(_writing(call, call.key))
+        keys = {name: f"{call.key}/{name}" for name in tables}
+        return [name for name, key in keys.items() if common(denied, (KeyRange.of_key(key), KeyRange.below(f"{key}/")))]
+
+    async def first_denied(self, names: Sequence[str]) -> str | None:
+        call = self._call
+        for name in names:
+            await asyncio.sleep(0)  # A long policy is slow to evaluate for thousands of rows.
+            if call.authorization.denies(_writing(call, f"{call.key}/{name}")):
+                return name
+        return None
 
 
 def _writing(call: Call, key: str) -> Access:

@@ -20,6 +20,8 @@ from anvil.personaldb.engine.http_group import HttpGroup
 from anvil.personaldb.format.entries import Kind
 from anvil.s3.connection import Connection
 from anvil.s3.endpoints import endpoint_of_environment
+from tests.support.bucket_policies import hold_policy, statement
+from tests.support.identities import allow, document
 from tests.support.programs.migrations import LocalDevice, converge
 from tests.support.programs.personaldb import Device
 from tests.support.s3_node import S3Node
@@ -171,3 +173,32 @@ def test_a_row_that_a_faulty_client_sent_is_kept_as_a_conflict(devices: Devices)
     submit(devices[0], Kind.CHANGESET, changeset("UPDATE n SET title = 'milk' WHERE id = 3"))
     devices[1].sync()
     assert devices[1].dropped() == [{"id": 3, "title": "milk", "size": 1}]
+
+
+@pytest.mark.parametrize("holder", ["bucket", "session"])
+@pytest.mark.parametrize("denied", ["n", "n/*", "n/2"])
+def test_a_deny_for_a_table_or_row_overrides_the_right_to_the_group(
+    devices: Devices, s3_node: S3Node, bucket: str, denied: str, holder: str
+) -> None:
+    laptop, phone = devices
+    laptop.run("CREATE TABLE notes (id INTEGER PRIMARY KEY)")
+    laptop.sync()
+    app, deny = s3_node.main, statement(bucket, "s3:PutObject", f"/notes/{denied}", Effect="Deny")
+    if holder == "bucket":
+        hold_policy(s3_node, bucket, deny)
+    else:
+        del deny["Principal"]
+        issued = app.client("sts").get_federation_token(Name="ann", Policy=document(allow("s3:*"), deny))
+        app = app.with_key(issued["Credentials"])
+    environment = Device(laptop.path.parent / "ann", app).environment
+    environment |= {"AWS_SESSION_TOKEN": issued["Credentials"]["SessionToken"]} if holder == "session" else {}
+    with closing(Connection(endpoint_of_environment(environment, instance_role=False))) as connection:
+        laptop.group = HttpGroup(connection, f"{bucket}/notes")
+        laptop.run("INSERT INTO notes VALUES (1);" + "UPDATE n SET title = 'cream' WHERE id = 1" * (denied == "n/2"))
+        assert laptop.sync().sent_bytes
+        for script, reason in (("UPDATE n SET size = 9", "a policy denies"), ("DROP TABLE n", "a Deny statement")):
+            laptop.run(script)
+            with pytest.raises(SyncError, match=reason):
+                laptop.sync()
+    phone.sync()
+    assert phone.ask("SELECT sum(size) FROM n") == [(3,)]

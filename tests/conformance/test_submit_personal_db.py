@@ -87,7 +87,7 @@ def test_who_may_write_some_rows_changes_only_those(s3_node: S3Node, bucket: str
     ann.sql("INSERT INTO notes VALUES ('ann', 2, 'bread')")
     ann.anvil("sync", "notes.db")
     ann.sql("UPDATE notes SET text = upper(text) WHERE id = 1")
-    assert "nor its row 'notes/bob/1'. Nothing was taken" in ann.refusal("sync", "notes.db")
+    assert "nor its row 'notes/bob/1'. Nothing was accepted" in ann.refusal("sync", "notes.db")
     laptop.anvil("sync", "notes.db")
     assert laptop.sql("SELECT text FROM notes ORDER BY owner, id") == [("milk",), ("bread",), ("tea",), ("jam",)]
 

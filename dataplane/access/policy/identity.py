@@ -25,6 +25,7 @@ from dataplane.access.policy.principals import EVERYONE, parse_principals
 from dataplane.access.policy.scope import KeyScope, scope_of_policy
 from dataplane.errors import MalformedPolicy
 from dataplane.identity import Standing
+from dataplane.metadata.listings.key_ranges import Ranges
 
 logger = logging.getLogger(__name__)
 
@@ -70,6 +71,10 @@ class IdentityPolicies:
             limit = scope_of_policy(policy, question, bucket)
             scope = scope.within(limit.allowed).doubting(limit.denied)
         return scope
+
+    def denied_keys(self, question: Question, bucket: str, /) -> Ranges:
+        """Return an upper bound on the keys that the identity's policies and limits deny explicitly."""
+        return scope_of_policy(united((self.own, *self.limits)), question, bucket).denied
 
     def needs_existing_tags(self, actions: Sequence[str]) -> bool:
         return any(policy.needs_existing_tags(actions) for policy in (self.own, *self.limits))
