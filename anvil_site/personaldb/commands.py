@@ -84,16 +84,24 @@ def _declarations(arguments: Namespace) -> Declarations:
 
 def _sync(path: Path, arguments: Namespace) -> Report:
     group, declarations, policy = open_group(path, arguments.group), _declarations(arguments), Policy(arguments.keep)
-    try:
-        return SharedFile(path, group, declarations).sync(policy)
-    except ConfirmationNeededError as question:
-        if arguments.json or not (sys.stdin.isatty() and sys.stderr.isatty()):
-            raise
-        sys.stderr.write(shown(f"Warning: {question.effect}. Continue? [y/N] "))
-        sys.stderr.flush()
-        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-            raise
-    return SharedFile(path, group, replace(declarations, allow_deletions=True)).sync(policy)
+    while True:
+        try:
+            return SharedFile(path, group, declarations).sync(policy)
+        except ConfirmationNeededError as question:
+            if arguments.json or not _is_confirmed(question.effect):
+                raise
+            declarations = replace(declarations, confirmed=(*declarations.confirmed, question.effect))
+
+
+def _is_confirmed(effect: str) -> bool:
+    """Ask on the terminal. Return False if there is none."""
+    if not (sys.stdin.isatty() and sys.stderr.isatty()):
+        return False
+    sys.stderr.write(shown(f"Warning: {effect}. Continue? [y/N] "))
+    sys.stderr.flush()
+    if not (answer := sys.stdin.readline()):
+        sys.stderr.write("\n")
+    return answer.strip().lower() in ("y", "yes")
 
 
 def _references(session: Session, path: Path) -> None:
@@ -155,7 +163,12 @@ def _restore(session: Session, path: Path, arguments: Namespace) -> None:
     file = SharedFile(path, open_group(path, arguments.group), _declarations(arguments))
     moment = parse_moment(arguments.at)
     if not arguments.to:
-        _report(session, path, file.restore(moment))
+        report = file.restore(moment)
+        _report(session, path, report)
+        if report.sent_bytes:
+            session.output.notice(
+                f"The rows are replaced on every device. To undo that, restore --at {report.undo_index}"
+            )
         return
     number = file.write_former(moment, Path(arguments.to))
     session.output.done(f"{arguments.to}: {path} as it was at entry {number}", file=arguments.to, index=number)
@@ -188,6 +201,7 @@ def _report(session: Session, path: Path, report: Report) -> None:
 def _log(session: Session, path: Path, limit: int) -> None:
     for entry in read_log(path, limit):
         what = ", ".join(f"{name}: {count}" for name, count in entry["rows"].items()) or entry["kind"]
+        what += f" ({sum(entry['deleted'].values())} deleted)" if entry["deleted"] else ""
         moment = datetime.fromisoformat(entry["time"])
         line = f"{entry['index']:>6}  {moment:%Y-%m-%d %H:%M}  {entry['author']}  {what}"
         session.output.result(shown(line), **entry)

@@ -63,5 +63,16 @@ def test_an_old_copy_of_the_file_does_not_delete_newer_rows(tmp_path: Path, jour
 
 def test_a_restore_needs_no_second_confirmation(tmp_path: Path) -> None:
     devices = share(tmp_path, table("notes", 20))
-    devices[0].file.restore(1)
+    report = devices[0].file.restore(1)
     assert converged(devices, "SELECT * FROM notes") == []
+    devices[0].file.restore(report.undo_index)
+    assert converged(devices, "SELECT count(*) FROM notes") == [(20,)]
+
+
+def test_a_confirmation_covers_only_what_the_question_named(tmp_path: Path) -> None:
+    ann, _ = share(tmp_path, table("notes", 20) + table("others", 2))
+    with pytest.raises(ConfirmationNeededError) as first:
+        ann.send("DELETE FROM notes")
+    with pytest.raises(ConfirmationNeededError, match="2 of 2 rows of others") as second:
+        ann.send("DELETE FROM others", confirmed=[first.value.effect])
+    assert ann.send(confirmed=[second.value.effect]).sent_bytes

@@ -29,7 +29,7 @@ def pairs(devices: list[Device], column: str) -> list[tuple[str, str]]:
     return converged(devices, f"SELECT name, title FROM files LEFT JOIN notes ON id = {column}")
 
 
-@pytest.mark.parametrize("column", ["note_id INT", "noteId INT", "NoteID TEXT", "first_note_id"])
+@pytest.mark.parametrize("column", ["note_id INT", "noteId INT", "NoteID TEXT", "first_note_id", "noteid", "id_note"])
 def test_a_column_that_is_named_after_a_table_follows_its_rows(tmp_path: Path, column: str) -> None:
     ann, bob = devices = share(tmp_path, files(column))
     ann.send(add("A"))
@@ -75,11 +75,12 @@ def test_a_column_can_be_declared_to_be_no_reference(tmp_path: Path) -> None:
     assert converged(devices, "SELECT * FROM files") == [("A", 1), ("B", 1)]
 
 
-def test_a_column_that_may_be_a_reference_is_reported(tmp_path: Path) -> None:
-    ann, bob = share(tmp_path, files("owner_id INT"))
+@pytest.mark.parametrize("column", ["owner_id", "note"])
+def test_a_column_that_may_be_a_reference_is_reported(tmp_path: Path, column: str) -> None:
+    ann, bob = share(tmp_path, files(column))
     ann.send(add("A"))
     what = bob.send(add("B")).conflicts[-1].what
-    assert "in the rows B." in what and "--reference files.owner_id=TABLE" in what
+    assert "in the rows B." in what and f"--reference files.{column}=TABLE" in what
 
 
 @pytest.mark.parametrize("text", ["files.up", "files.op=notes", "files.up=note", "notes.body=files", "notes.id=notes"])
@@ -116,3 +117,15 @@ def test_an_orphan_that_the_program_leaves_does_not_undo_the_deletion(tmp_path: 
     ann.write("DELETE FROM notes")
     bob.write(add("B"))
     assert pairs(devices[::order], "note") == [("A", None), ("B", "B")]
+
+
+@pytest.mark.parametrize("is_first", [True, False])
+@pytest.mark.parametrize("schema", [files("up REFERENCES notes"), files("up") + MILK], ids=["children", "rows"])
+def test_a_renamed_table_whose_name_is_reused_needs_a_declaration(tmp_path: Path, schema: str, is_first: bool) -> None:
+    ann, bob = devices = share(tmp_path, schema)
+    (bob.write if is_first else bob.send)(add("B"))
+    with pytest.raises(SyncError, match="--rename notes=archive or --rename notes=notes"):
+        ann.send(f"ALTER TABLE notes RENAME TO archive; {NOTES} INSERT INTO notes VALUES (1, 'tea', 'green')")
+    ann.send(renames=["notes=archive"])
+    assert converged(devices, "SELECT name, title FROM files LEFT JOIN archive ON id = up") == [("B", "B")]
+    assert converged(devices, "SELECT title FROM notes") == [("tea",)]

@@ -178,3 +178,22 @@ def test_autoincrement_gives_no_number_twice(
         device.file.sync()
         device.write(SELL)
         assert device.read("SELECT id FROM sales") == [(3,)]
+
+
+@pytest.mark.parametrize("order", [1, -1])
+@pytest.mark.parametrize(
+    ("script", "expected"),
+    [
+        ("UPDATE log SET done = 1 WHERE t = 'b'", "b1 c0 d0"),
+        ("UPDATE log SET done = 1 WHERE t = 'a'", "a1 b0 c0 d0"),
+        ("DELETE FROM log WHERE t = 'c'; VACUUM", "b0 d0"),
+        ("INSERT INTO log VALUES ('d', 0)", "b0 c0 d0 d0"),
+    ],
+)
+def test_a_vacuum_does_not_move_changes_to_other_rows(tmp_path: Path, order: int, script: str, expected: str) -> None:
+    ann, bob = devices = share(
+        tmp_path, "CREATE TABLE log (t, done); INSERT INTO log VALUES ('a', 0), ('b', 0), ('c', 0), ('d', 0)"
+    )
+    ann.write("DELETE FROM log WHERE t = 'a'; VACUUM")
+    bob.write(script)
+    assert [row for (row,) in converged(devices[::order], "SELECT t || done FROM log")] == expected.split()

@@ -7,12 +7,19 @@ from typing import Final
 
 _WORD_START: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])")
 _TIMESTAMP: Final = re.compile(r"((date|last)_)?(created|inserted|updated|modified)(_(at|on|date|time))?")
+_REFERENCE: Final = re.compile(r"(.+)_id|id_(.+)|(.{3,})(?<!val)id")
 _IDENTIFIER: Final = re.compile(r".*id_?|id_.*|(.*_)?(pk|key|n|no|nr|num|number|seq)")
 
 
 def snake_case(name: str) -> str:
     """Return `note_id` for `noteId`, `NoteID` and `NOTE_ID`."""
     return _WORD_START.sub("_", name).lower()
+
+
+def referred_words(column: str) -> list[str]:
+    """Return `["note"]` for `note_id`, `noteId`, `noteid` and `id_note`, and an empty list for other names."""
+    match = _REFERENCE.fullmatch(snake_case(column))
+    return [] if match is None else "".join(match.groups("")).split("_")
 
 
 def is_timestamp(column: str) -> bool:

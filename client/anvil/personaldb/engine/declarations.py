@@ -30,6 +30,8 @@ class Declarations:
     """The tables in which equal new rows of two devices are two rows, even if they look like copies."""
     allow_deletions: bool = False
     """Whether the sync may delete most rows."""
+    confirmed: Sequence[str] = ()
+    """The `effect` of each `ConfirmationNeededError` that the user has accepted."""
 
     def with_references(self, schema: Schema) -> Schema:
         """Return the schema with the declared references whose names it has."""

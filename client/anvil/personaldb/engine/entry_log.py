@@ -29,6 +29,7 @@ def read_log(path: Path, limit: int) -> Iterator[dict[str, Any]]:
                 "author": statement.author,
                 "kind": statement.kind.value,
                 "rows": dict(Counter(change.table for change in changes)),
+                "deleted": dict(Counter(change.table for change in changes if change.operation == "DELETE")),
                 "payload_sha256": statement.payload_hash,
                 "key": statement.key,
             }

@@ -122,7 +122,14 @@ class HttpGroup(Group):
             raise SyncError(str(error)) from error
 
     def _page(self, after: int) -> io.BytesIO:
-        return io.BytesIO(self._ask("GET", f"/{self.name}", {"personaldb": "", "after": str(after)}).body)
+        try:
+            return io.BytesIO(self._ask("GET", f"/{self.name}", {"personaldb": "", "after": str(after)}).body)
+        except _RefusedError as refusal:
+            if refusal.code != "NoSuchKey":
+                raise
+            raise SyncError(
+                f"NoSuchKey: there is no group {self.name}. Check the name, or run `anvil personaldb create`"
+            ) from refusal
 
     def _entries(self, answer: io.BytesIO) -> Iterator[Received]:
         while line := answer.readline():

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
-from anvil.personaldb.engine.column_names import snake_case
+from anvil.personaldb.engine.column_names import referred_words, snake_case
 from anvil.personaldb.format.lineage import Name
 from anvil.personaldb.format.schema import Schema
 from anvil.personaldb.format.tables import Reference, Tables
@@ -45,10 +45,12 @@ def named_references(tables: Tables, known: Collection[Name]) -> list[Reference]
 
 def unexplained_columns(tables: Tables, schema: Schema, referring: Collection[Name]) -> Iterator[Name]:
     """Yield the columns that are named like references, but whose table is neither known nor declared."""
+    names = {name: snake_case(name) for name in tables}
     known = {*referring, *((name, column) for name, column, _ in schema.references)}
     for name, table in tables.items():
         for place, column in enumerate(table.columns):
-            if (name, column) not in known and table.key != (place,) and snake_case(column).endswith("_id"):
+            is_likely = snake_case(column).endswith("_id") or _named_after(f"{column}_id", names) not in ("", name)
+            if (name, column) not in known and table.key != (place,) and is_likely:
                 yield name, column
 
 
@@ -61,8 +63,8 @@ def _own(name: str, column: str, tables: Tables) -> str:
 
 def _named_after(column: str, tables: Mapping[str, str]) -> str:
     """Return the one table whose name is the column's or ends with it, or "". `tables` has the names in snake case."""
-    *words, last = snake_case(column).split("_")
-    for start in range(len(words) if last == "id" else 0):
+    words = referred_words(column)
+    for start in range(len(words)):
         stems = {separator.join(words[start:]) for separator in ("_", "")}
         forms = {form for one in stems for form in (one, f"{one}s", f"{one}es", f"{one.removesuffix('y')}ies")}
         endings = tuple(f"_{form}" for form in forms)

@@ -13,6 +13,7 @@ from typing import Any
 import apsw
 
 from anvil.personaldb.engine.conflicts import Conflict, Policy, dropped_row
+from anvil.personaldb.engine.keyless_tables import renumbered_tables
 from anvil.personaldb.engine.merge_context import MergeContext
 from anvil.personaldb.engine.orphans import deleted_by_both, repair_references
 from anvil.personaldb.engine.renumbering import redirect_references, renumber
@@ -27,7 +28,10 @@ def merge(context: MergeContext) -> list[Conflict]:
     """Apply the incoming changes in the caller's transaction. Raise `DeclarationNeededError`."""
     database, tables = context.database, context.tables
     gone = deleted_by_both(context)
-    conflicts = renumber(context)
+    keyless = renumbered_tables(context)
+    conflicts = renumber(context, skipped=keyless)
+    for table in keyless.values():
+        table.revert()
     if not fits(database, tables, context.changeset):
         mine = difference(database, tables)
         if mine:
@@ -37,9 +41,11 @@ def merge(context: MergeContext) -> list[Conflict]:
                 dropped_row(name, tables[name], row, "others sent it, but it breaks a constraint: left out")
             )
         rejected = apply(database, tables, mine) if mine else []
-        counted = _independently_changed(context, mine, rejected)
+        counted = _independently_changed(context, mine, rejected).union(keyless)
         for change in rejected:
             conflicts += _settle(context, change, counted)
+    for table in keyless.values():
+        conflicts += table.reapply()
     conflicts += repair_references(context, conflicts, gone)
     if context.history.returned:
         back = {(name, key): key for name, key in context.history.brought_back}
@@ -127,7 +133,10 @@ def _settle(context: MergeContext, change: Change, counted: frozenset[str]) -> I
                 yield conflict
         row = tuple(values)
     if not put_row(context.database, name, table, row):
-        yield dropped_row(name, table, row, "it breaks a constraint together with rows of others: left out")
+        outcome = "left out" if context.live_row(name, key) is None else "the row stays, and this version is left out"
+        yield dropped_row(
+            name, table, row, f"it breaks a UNIQUE or CHECK constraint after the changes of others: {outcome}"
+        )
 
 
 def _settle_value(
@@ -135,7 +144,8 @@ def _settle_value(
 ) -> Conflict | None:
     """Choose between two new values, given after the base value. Return None if they are the same change."""
     base, mine, theirs = versions
-    kept, dropped = (theirs, mine) if context.policy is Policy.THEIRS else (mine, theirs)
+    is_key = column in context.layout[place[0]].key  # Keys that a collation makes equal keep the first spelling.
+    kept, dropped = (theirs, mine) if is_key or context.policy is Policy.THEIRS else (mine, theirs)
     trigger = context.trigger_columns.get((place[0], column))
     if trigger is None or not trigger.sources & counted:
         return (
@@ -145,7 +155,7 @@ def _settle_value(
         )
     is_numeric = all(isinstance(value, int | float) for value in (base or 0, mine, theirs))
     if trigger.is_counter and is_numeric and abs(total := theirs + mine - (base or 0)) <= MAX_NUMBER:
-        what = f"triggers counted from {base or 0} to {mine} here and to {theirs} for others: both changes are added"
+        what = f"triggers counted from {base or 0} to {mine} here and to {theirs} for others, so the sum replaces both"
         return Conflict(*place, what, column, total, mine)
     return Conflict(
         *place, "triggers computed it here and for others from different rows: check it", column, kept, dropped

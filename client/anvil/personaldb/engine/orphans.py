@@ -34,7 +34,7 @@ class Detacher:
         while waiting:
             parent = waiting.pop()
             for reference in self._references:
-                if reference.parent == parent.table and isinstance(parent.dropped, dict):
+                if reference.parent == parent.table and parent.key and isinstance(parent.dropped, dict):
                     found = [one for row in self._children(reference, parent) for one in self._detach(reference, row)]
                     result += found
                     waiting += found

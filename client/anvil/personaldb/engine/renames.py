@@ -110,6 +110,8 @@ class _Inference:
         self._tables.pair_proven(self._table_verdict)
         self._pair_derived_names(self._tables, self._table_verdict)
         self._ask("table", "", self._tables.pair_proven(self._table_verdict))
+        if not self._hints.are_binding:
+            self._ask_about_reused_table_names()
         result = {}
         for name, source in self._tables.pairs.items():
             old, new = self._old.layout[source], self._new.layout[name]
@@ -172,6 +174,23 @@ class _Inference:
                 if new in matching.added and verdict_of(old, new) is not Verdict.UNRELATED:
                     matching.pair(old, new)
 
+    def _ask_about_reused_table_names(self) -> None:
+        """Ask about a table whose rows or children have moved to a new table while its name stayed in use."""
+        for same, old in self._tables.pairs.items():
+            if old == same and same not in self._tables.declared:
+                for new in (new for new in self._tables.added if self._has_moved(old, new)):
+                    flags = [flag("--rename", f"{old}={name}") for name in (new, same)]
+                    self._questions.append(
+                        (f"the table {old!r} was renamed to {new!r} and created again, or not", flags)
+                    )
+
+    def _has_moved(self, old: str, new: str) -> bool:
+        if not self._old.layout[old].columns.keys() <= self._new.layout[new].columns.keys():
+            return False
+        if _children(self._old.layout, old) & _children(self._new.layout, new):
+            return True
+        return self._table_verdict(old, new) is Verdict.RENAMED and self._table_verdict(old, old) is not Verdict.RENAMED
+
     def _ask_about_reused_names(self, columns: _Matching, tables: TablePair) -> None:
         """Ask about a column whose values have moved to another one while its name stayed in use."""
         changed = [
@@ -193,3 +212,9 @@ class _Inference:
         for old, names in candidates.items():
             flags = [*(flag("--rename", f"{prefix}{old}={new}") for new in names), flag("--drop", prefix + old)]
             self._questions.append((f"the {kind} {prefix + old!r} was renamed or dropped", flags))
+
+
+def _children(layout: Layout, parent: str) -> set[tuple[str, tuple[str, ...]]]:
+    """Return the table and the columns of each foreign key that refers to a table."""
+    keys = ((name, key) for name, table in layout.items() for key in table.foreign_keys)
+    return {(name, key.columns) for name, key in keys if key.parent.lower() == parent.lower()}

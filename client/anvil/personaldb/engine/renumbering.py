@@ -22,10 +22,14 @@ _MOVES: Final = "temp._anvil_moves"
 _NAMED_ROWS: Final = 10
 
 
-def renumber(context: MergeContext) -> list[Conflict]:
+def renumber(context: MergeContext, *, skipped: Collection[str]) -> list[Conflict]:
     """Change the live file so that a number means the same row there as in the incoming changes."""
     conflicts: list[Conflict] = []
-    names = [name for name in parents_first(context.tables, context.references) if context.tables[name].integer_key]
+    names = [
+        name
+        for name in parents_first(context.tables, context.references)
+        if context.tables[name].integer_key and name not in skipped
+    ]
     reused = {name: dict(reused_numbers(context, name)) for name in names}
     for place, name in enumerate(names):
         found = identify_new_rows(context, name, names[place:])
@@ -35,7 +39,7 @@ def renumber(context: MergeContext) -> list[Conflict]:
         moves = _move(context, name, dict(zip(leaving, _free_numbers(context, name), strict=False)), conflicts)
         _move(context, name, {moves[old]: new for old, new in found.same.items() if old in moves}, conflicts)
         for old in filter(moves.__contains__, displaced):
-            what = f"others have a row of this number too: the one from here is {moves[old]} now"
+            what = f"another device used this number too, so this device's row is now {moves[old]}"
             conflicts.append(Conflict(name, (old,), what, brought_back=displaced[old], new_key=(moves[old],)))
         if moves and context.layout[name].autoincrement:
             raise_sequences(context.database, {name: max(moves.values())})

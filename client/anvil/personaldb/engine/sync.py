@@ -5,7 +5,7 @@ from __future__ import annotations
 import fcntl
 import os
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import astuple, dataclass, field, replace
 from itertools import chain
@@ -27,7 +27,7 @@ from anvil.personaldb.engine.conflicts import Conflict, Policy
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.deletion_guard import check_age, check_changes, check_migration, remember_age
 from anvil.personaldb.engine.entry_checks import check_following
-from anvil.personaldb.engine.errors import AccessError, DeclarationNeededError, SyncError
+from anvil.personaldb.engine.errors import AccessError, ConfirmationNeededError, DeclarationNeededError, SyncError
 from anvil.personaldb.engine.local_changes import find_changes
 from anvil.personaldb.engine.outgoing_migration import prepare_migration
 from anvil.personaldb.engine.pull import open_live, take
@@ -71,6 +71,8 @@ class Report:
     """Those that no earlier sync has reported."""
     kept_conflicts: int = 0
     """The length of the file's conflict list."""
+    undo_index: int | None = None
+    """After a restore, the last entry that has the replaced rows."""
 
 
 class SharedFile:
@@ -83,7 +85,7 @@ class SharedFile:
         """Makes the group of the file, and sends what is in it."""
         with _alone(self._path):
             if beside(self._path).exists():
-                raise SyncError(f"{self._path} belongs to a group already: {beside(self._path)} says so")
+                raise SyncError(f"{self._path} already belongs to a group, because {beside(self._path)} exists")
             live = open_live(self._path)
             try:
                 tables_of(live)
@@ -101,8 +103,8 @@ class SharedFile:
             if not beside(self._path).exists():
                 if self._path.exists():
                     raise SyncError(
-                        f"{self._path} belongs to no group: `anvil personaldb create` makes one of it; to get the file "
-                        "of a group, name one that does not exist yet"
+                        f"{self._path} belongs to no group. To share it, run `anvil personaldb create`. To download "
+                        "a group's file, sync to a path that does not exist yet"
                     )
                 self._join()
             return self._sync(policy)
@@ -117,7 +119,12 @@ class SharedFile:
             finally:
                 agreed.close()
             confirmed = SharedFile(self._path, self._group, replace(self._declarations, allow_deletions=True))
-            return replace(confirmed._sync(Policy.MINE), received=before.received, conflicts=before.conflicts)
+            return replace(
+                confirmed._sync(Policy.MINE),
+                received=before.received,
+                conflicts=before.conflicts,
+                undo_index=before.index,
+            )
 
     def repair(self) -> Repair:
         """Upload damaged payloads again, then sync, withdraw an inapplicable schema and replace a damaged snapshot."""
@@ -217,8 +224,16 @@ class SharedFile:
             return
         if any(astuple(self._declarations)):
             self._check_declarations(agreed)
-        if not self._declarations.allow_deletions:
-            check_age(self._path, agreed)
+        self._guard(lambda: check_age(self._path, agreed))
+
+    def _guard(self, check: Callable[[], None]) -> None:
+        """Run a check of the deletion guard. A confirmation covers only the deletions that its question named."""
+        try:
+            if not self._declarations.allow_deletions:
+                check()
+        except ConfirmationNeededError as question:
+            if question.effect not in self._declarations.confirmed:
+                raise
 
     def _check_declarations(self, agreed: BaseCopy) -> None:
         """Accept the names of any schema of the group, because an interrupted sync may have passed some of them."""
@@ -286,8 +301,7 @@ class SharedFile:
         if found.schema != agreed.schema:
             return self._send_migration(agreed)
         if found.changes:
-            if not self._declarations.allow_deletions:
-                check_changes(self._path, agreed, found.changes)
+            self._guard(lambda: check_changes(self._path, agreed, found.changes))
             self._make_durable()
             if not self._restate_schema(agreed):
                 return None
@@ -300,8 +314,7 @@ class SharedFile:
 
     def _send_migration(self, agreed: BaseCopy) -> int | None:
         migration = prepare_migration(self._path, agreed, self._declarations, MOST_AT_ONCE)
-        if not self._declarations.allow_deletions:
-            check_migration(self._path, agreed, migration, self._declarations.drops)
+        self._guard(lambda: check_migration(self._path, agreed, migration, self._declarations.drops))
         if migration.changes:
             migration = replace(migration, changes=tagged(migration.changes, agreed.send_tag))
         self._make_durable()
