@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 import apsw
@@ -14,6 +14,7 @@ from anvil.personaldb.engine.resurrected_rows import Place
 from anvil.personaldb.engine.row_references import Basis, find_references
 from anvil.personaldb.engine.trigger_columns import trigger_columns
 from anvil.personaldb.format.layout import layout_of, same_key
+from anvil.personaldb.format.lineage import Lineage
 from anvil.personaldb.format.schema import Schema, tables_of
 from anvil.personaldb.format.tables import Change, changes_in, find_row, merged
 from anvil.personaldb.format.values import Row, name_of
@@ -35,6 +36,8 @@ class MergeHistory:
     """Rows that others have changed since both files were equal. A program may have written before they arrived."""
     has_migrated: bool
     """Whether a framework has run a migration on the live file since the last sync."""
+    inherited: Lineage = field(default_factory=dict)
+    """In a merge across schemas, the tables and columns that existed before the migrations."""
 
 
 class Referrer(NamedTuple):

@@ -138,6 +138,7 @@ def _take_across_schemas(
                 renamed_places(rebase.inserted, plan.theirs.to_target),
                 cache(lambda: renamed_places(agreed.changed_since_equal(), plan.origin_to_target)),
                 has_migrated or bool(created_by_both),
+                plan.origin_to_target,
             )
             return merge(MergeContext(live, schema, theirs, history, policy=policy, declarations=declarations))
 

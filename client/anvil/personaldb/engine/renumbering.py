@@ -10,7 +10,7 @@ from anvil.personaldb.engine.conflicts import Conflict, dropped_row
 from anvil.personaldb.engine.declarations import flag
 from anvil.personaldb.engine.implicit_references import unexplained_columns
 from anvil.personaldb.engine.merge_context import MergeContext, Referrer
-from anvil.personaldb.engine.reused_numbers import reused_numbers
+from anvil.personaldb.engine.reused_numbers import possible_reuses, reused_numbers
 from anvil.personaldb.engine.row_identity import identify_new_rows
 from anvil.personaldb.engine.row_references import Basis, parents_first, referring_columns
 from anvil.personaldb.format.sequences import MAX_NUMBER, raise_sequences, read_sequences
@@ -24,13 +24,13 @@ _NAMED_ROWS: Final = 10
 
 def renumber(context: MergeContext, *, skipped: Collection[str]) -> list[Conflict]:
     """Change the live file so that a number means the same row there as in the incoming changes."""
-    conflicts: list[Conflict] = []
     names = [
         name
         for name in parents_first(context.tables, context.references)
         if context.tables[name].integer_key and name not in skipped
     ]
     reused = {name: dict(reused_numbers(context, name)) for name in names}
+    conflicts = [one for name in names for one in possible_reuses(context, name, reused[name])]
     for place, name in enumerate(names):
         found = identify_new_rows(context, name, names[place:])
         displaced = reused[name] | found.displaced

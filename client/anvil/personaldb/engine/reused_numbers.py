@@ -6,9 +6,10 @@ separately, the history proves it. Otherwise a row counts as replaced if it was 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from anvil.personaldb.engine.column_names import is_timestamp
+from anvil.personaldb.engine.conflicts import Conflict, dropped_row
 from anvil.personaldb.engine.merge_context import MergeContext
 from anvil.personaldb.engine.row_identity import extended_tables
 from anvil.personaldb.format.values import Row, name_of
@@ -19,7 +20,26 @@ def reused_numbers(context: MergeContext, name: str) -> Iterator[tuple[int, bool
 
     The flag is true if the live file has the old row.
     """
-    incoming, reuses = context.incoming[name], not context.layout[name].autoincrement
+    return _replaced_rows(context, name, reuses=not context.layout[name].autoincrement)
+
+
+def possible_reuses(context: MergeContext, name: str, known: Collection[int]) -> Iterator[Conflict]:
+    """List the rows that look replaced despite AUTOINCREMENT, whose counter a rebuild of the table resets.
+
+    An edit is more likely in such a table, so the rows are merged as edited.
+    """
+    if context.layout[name].autoincrement and name in context.history.inherited:
+        what = (
+            "all its values changed together with a migration, which was merged as an edit. If it was replaced by a "
+            "new row instead, check the changes and references that other devices made to the former row"
+        )
+        for number, _ in _replaced_rows(context, name, reuses=True):
+            if number not in known and (former := context.base_row(name, (number,))):
+                yield dropped_row(name, context.tables[name], former, what)
+
+
+def _replaced_rows(context: MergeContext, name: str, *, reuses: bool) -> Iterator[tuple[int, bool]]:
+    incoming = context.incoming[name]
     if any(extended_tables(context, name)):
         return
     keys = {key for key, change in incoming.items() if change.operation == "UPDATE"}
@@ -46,6 +66,8 @@ def _is_another(context: MergeContext, name: str, base: Row, row: Row) -> bool:
     """Return whether none of two or more values is left. Few edits do that, and an extra row is better than a loss."""
     table = context.tables[name]
     places = [place for place, value in enumerate(base) if value is not None and place not in table.key]
+    if (source := context.history.inherited.get(name)) is not None:
+        places = [place for place in places if table.columns[place] in source.columns]
     if any(base[place] == row[place] for place in places):
         return False
     return sum(not is_timestamp(table.columns[place]) for place in places) > 1
