@@ -1,4 +1,4 @@
-"""Where the words of text indexes are: in the regional database, or in the OpenSearch that the operator has named."""
+"""Selects the backend of text indexes: the regional database, or the OpenSearch cluster if one is configured."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The job that keeps files derived from PersonalDB groups up to date, with the region's buckets."""
+"""Sets up the job that updates projections, which are files derived from the region's PersonalDB groups."""
 
 from __future__ import annotations
 

@@ -68,7 +68,7 @@ def _run(session: Session, arguments: Namespace) -> int | None:
 
 
 def _declarations(arguments: Namespace) -> Declarations:
-    """Each subcommand has only some of these flags."""
+    """Collect the declarations from the command line. Each subcommand has only some of these flags."""
     given = vars(arguments)
     return Declarations(
         renames=given.get("rename", ()),
@@ -94,7 +94,7 @@ def _sync(path: Path, arguments: Namespace) -> Report:
 
 
 def _is_confirmed(effect: str) -> bool:
-    """Ask on the terminal. Return False if there is none."""
+    """Prompt the user to confirm `effect`. Return False if there is no terminal."""
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
         return False
     sys.stderr.write(shown(f"Warning: {effect}. Continue? [y/N] "))

@@ -1,4 +1,4 @@
-"""`anvil personaldb conflicts`, and how every command prints a conflict."""
+"""Implements `anvil personaldb conflicts`, and formats conflicts for the other subcommands."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from anvil_site.s3client.session import Session
 
 
 def run_conflicts(session: Session, path: Path, clear: Sequence[str]) -> None:
-    """Print the list. With `clear`, print and remove those conflicts, so that none is removed unseen."""
+    """Print the file's conflicts. With `clear`, print and remove only those, so that none is removed unseen."""
     found = clear_conflicts(path, _ids(path, clear)) if clear else list_conflicts(path)
     for stored in found:
         line = f"{stored.id or '-':>4}  entry {stored.entry}  {_line(stored.conflict)}"

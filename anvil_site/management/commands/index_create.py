@@ -1,4 +1,4 @@
-"""Makes the text index of a bucket."""
+"""Creates or rebuilds the text index of a bucket."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Prints the objects of a bucket that have some words, or fit conditions on their metadata."""
+"""Prints the objects of a bucket that contain given words or match conditions on their metadata."""
 
 from __future__ import annotations
 
@@ -118,7 +118,10 @@ class Command(AnvilCommand):
             )
 
     def _print_hits(self, fetch: Callable[..., Page], limit: float, show: Callable[[Mapping[str, Any]], str]) -> None:
-        """Print page by page; a page can be empty although more follow. One extra hit proves that there are more."""
+        """Print up to `limit` hits, page by page.
+
+        A page can be empty although more follow. One extra hit is requested to detect whether there are more.
+        """
         printed, token = 0, ""
         while True:
             page = fetch(limit=int(min(max(limit - printed, 0) + 1, _PAGE)), token=token)
@@ -144,7 +147,7 @@ class Command(AnvilCommand):
 
 
 def _near(index: str | None, vector: object) -> dict[str, Any] | None:
-    """Raises `CommandError`."""
+    """Return the query's `near` member. Raises `CommandError` if only one of `--near` and `--vector` is given."""
     if (index is None) != (vector is None):
         raise CommandError("--near and --vector belong together: say which index, and near to what")
     return None if index is None else {"index": index, "vector": vector}
