@@ -1,4 +1,4 @@
-"""`PersonalDB`: a SQLite file that several devices share, for programs that sync it themselves."""
+"""The Python API for syncing a SQLite file that several devices share."""
 
 from __future__ import annotations
 
@@ -39,13 +39,14 @@ class Repaired:
 
 
 class PersonalDB:
-    """Needs `pip install 'anvil-store-client[personaldb]'`. It finds the endpoint and the keys as aws-cli does.
+    """A SQLite file that is synced with other devices through a group in a bucket.
 
-    Each call runs in a child process, so the program may keep the file open with `sqlite3`.
+    Requires `pip install 'anvil-store-client[personaldb]'`. It finds the endpoint and the keys as aws-cli does. Each
+    call runs in a child process, so the program may keep the file open with `sqlite3`.
     """
 
     def __init__(self, path: str | PathLike[str], group: str = "") -> None:
-        """`group` is `BUCKET/GROUP`. A file that already belongs to a group does not need it."""
+        """Use the file at `path`. `group` is `BUCKET/GROUP`, and is optional if the file already belongs to one."""
         self._path = fspath(path)
         self._group = group
 

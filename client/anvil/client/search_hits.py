@@ -1,4 +1,4 @@
-"""The result of a search: an iterator of hits that also says what the search did not cover."""
+"""Search results: iterators of hits that also report what the search did not cover."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ class _Result:
     names_only: bool
     """Whether the text was searched in names only, not in contents. Set once the first page has been fetched."""
     notices: dict[str, str]
-    """Messages by their codes, such as `no-index`. Each is also logged as a warning of the logger `anvil.client`."""
+    """The server's notices by code, such as `no-index`. Each is also logged as a warning to `anvil.client`."""
     incomplete: bool
     """Whether the search reached a limit of the store, so that hits may be missing. Set with the last page."""
     more: bool
@@ -35,7 +35,7 @@ class _Result:
 
 
 class Hits(_Result, Iterator[Hit]):
-    """Returned by `Client.search`. Pages are fetched as you iterate."""
+    """An iterator over the hits of `Client.search`. Pages are fetched as you iterate."""
 
     def __init__(self, session: Session, request: pb.SearchRequest, limit: int | None) -> None:
         super().__init__(session, request, limit)
@@ -50,7 +50,7 @@ class Hits(_Result, Iterator[Hit]):
 
 
 class AsyncHits(_Result, AsyncIterator[Hit]):
-    """Returned by `AsyncClient.search`. Pages are fetched as you iterate."""
+    """An iterator over the hits of `AsyncClient.search`. Pages are fetched as you iterate."""
 
     async def __anext__(self) -> Hit:
         return await anext(self._fetched)

@@ -1,4 +1,4 @@
-"""Searches in buckets, and their text indexes. The methods are those of `Client` and `AsyncClient`."""
+"""The methods of `Client` and `AsyncClient` for searching buckets and managing text indexes."""
 
 from __future__ import annotations
 
@@ -33,19 +33,19 @@ class Searching:
         after: str = "",
         limit: int | None = None,
     ) -> Hits:
-        """Objects that fit and that the app may read: with `text` the best first, otherwise in the order of their keys.
+        """Search a bucket for objects that the app may read. Hits are ranked if `text` is given, else sorted by key.
 
         `text`: words that must all occur; also `this OR that`, `"a phrase"`, `-without` and `begin*`. Without a text
-        index only names are searched, and the result says so. Raises `Unavailable` if a new index is not built in time.
+        index only names are searched, as the result reports. Raises `Unavailable` if a new index is not built in time.
         `names_only`: search names, even if there is a text index.
-        `where`: as in `{"team": "blue", "size": {"$gt": 1024}, "modified": {"$gte": date(2026, 1, 31)}}`.
-        `order_by`: without `text`, a field of the bucket's index. Objects without a value are left out.
-        `near`: `("VECTOR-BUCKET/INDEX", vector)` also finds objects whose vectors in an index of S3 Vectors are near.
-        `any_word`: one of the words of `text` is enough, as for a question in a whole sentence; rare words count more.
-        `semantic`: also documents that mean the same in other words, if the store has a model.
-        `fresh`: first wait until the text index has all that was written before.
-        `after`: or until it has one write: the `x-anvil-change` of its reply over S3.
-        `limit`: at most so many. By default all, fetched page by page as you go on.
+        `where`: a filter, such as `{"team": "blue", "size": {"$gt": 1024}, "modified": {"$gte": date(2026, 1, 31)}}`.
+        `order_by`: a field of the bucket's index to sort by, without `text`. Objects without a value are omitted.
+        `near`: `("VECTOR-BUCKET/INDEX", vector)` also finds objects with nearby vectors in an S3 Vectors index.
+        `any_word`: match any word of `text`, as for a question in a whole sentence. Rare words count more.
+        `semantic`: also find documents with a similar meaning, if the store has an embedding model.
+        `fresh`: first wait until the text index includes all earlier writes.
+        `after`: first wait until it includes one write, identified by the `x-anvil-change` header of its S3 response.
+        `limit`: the maximum number of hits. By default all are returned, fetched page by page as you iterate.
         """
         request = searches.search_request(bucket, text, where, prefix, suffix)
         request.order_by, request.descending, request.fresh, request.after = order_by, descending, fresh, after
@@ -64,7 +64,7 @@ class Searching:
         prefix: str = "",
         suffix: str = "",
     ) -> Mapping[str, Mapping[str, int]]:
-        """How often each value of up to 8 fields occurs among up to 10,000 hits, the most frequent first.
+        """Count how often each value of up to 8 fields occurs among up to 10,000 hits, most frequent first.
 
         `text`, `where`, `prefix`, `suffix`: as in `search`.
         """
@@ -79,7 +79,7 @@ class Searching:
 
 
 class Indexes:
-    """Made by `indexes` of the client."""
+    """Manages the text indexes of buckets. Available as the client's `indexes` property."""
 
     def __init__(self, session: Session) -> None:
         self._session = session
@@ -94,12 +94,12 @@ class Indexes:
         fields_only: bool = False,
         language: str = "",
     ) -> IndexInfo:
-        """Begins to build it, or to build it again, and returns at once.
+        """Start building or rebuilding the text index of a bucket, and return without waiting for it.
 
-        `prefix`, `suffix`: only such keys.
-        `fields`: to order results by, as in `{"created": "date"}`; also `text`, `number` and `boolean`.
-        `fields_only`: no words, which is quicker and smaller.
-        `language`: by which words are stemmed, such as `german`, or `none`. The default is `english`.
+        `prefix`, `suffix`: index only the keys that match.
+        `fields`: the sortable fields, such as `{"created": "date"}`. Other types are `text`, `number` and `boolean`.
+        `fields_only`: do not index words, which is faster and takes less space.
+        `language`: the language for stemming, such as `german`, or `none`. The default is `english`.
         """
         request = pb.CreateIndexRequest(
             bucket=bucket, prefix=prefix, suffix=suffix, fields=fields, fields_only=fields_only, language=language
@@ -107,15 +107,15 @@ class Indexes:
         return completed(searches.create_index(self._session, request))
 
     def get(self, bucket: str) -> IndexInfo:
-        """Raises `NotFound`."""
+        """Return the definition and state of a bucket's text index. Raises `NotFound` if there is none."""
         return completed(searches.get_index(self._session, bucket))
 
     def list(self) -> Iterator[IndexInfo]:
-        """Those of all buckets that the app may read."""
+        """Iterate over the text indexes of all buckets that the app may read."""
         return iterated(searches.list_indexes(self._session))
 
     def delete(self, bucket: str) -> None:
-        """Objects stay as they are. Succeeds where there is no index."""
+        """Delete the text index of a bucket, if it has one. The objects are not affected."""
         completed(searches.delete_index(self._session, bucket))
 
 
@@ -140,19 +140,19 @@ class AsyncSearching:
         after: str = "",
         limit: int | None = None,
     ) -> AsyncHits:
-        """Objects that fit and that the app may read: with `text` the best first, otherwise in the order of their keys.
+        """Search a bucket for objects that the app may read. Hits are ranked if `text` is given, else sorted by key.
 
         `text`: words that must all occur; also `this OR that`, `"a phrase"`, `-without` and `begin*`. Without a text
-        index only names are searched, and the result says so. Raises `Unavailable` if a new index is not built in time.
+        index only names are searched, as the result reports. Raises `Unavailable` if a new index is not built in time.
         `names_only`: search names, even if there is a text index.
-        `where`: as in `{"team": "blue", "size": {"$gt": 1024}, "modified": {"$gte": date(2026, 1, 31)}}`.
-        `order_by`: without `text`, a field of the bucket's index. Objects without a value are left out.
-        `near`: `("VECTOR-BUCKET/INDEX", vector)` also finds objects whose vectors in an index of S3 Vectors are near.
-        `any_word`: one of the words of `text` is enough, as for a question in a whole sentence; rare words count more.
-        `semantic`: also documents that mean the same in other words, if the store has a model.
-        `fresh`: first wait until the text index has all that was written before.
-        `after`: or until it has one write: the `x-anvil-change` of its reply over S3.
-        `limit`: at most so many. By default all, fetched page by page as you go on.
+        `where`: a filter, such as `{"team": "blue", "size": {"$gt": 1024}, "modified": {"$gte": date(2026, 1, 31)}}`.
+        `order_by`: a field of the bucket's index to sort by, without `text`. Objects without a value are omitted.
+        `near`: `("VECTOR-BUCKET/INDEX", vector)` also finds objects with nearby vectors in an S3 Vectors index.
+        `any_word`: match any word of `text`, as for a question in a whole sentence. Rare words count more.
+        `semantic`: also find documents with a similar meaning, if the store has an embedding model.
+        `fresh`: first wait until the text index includes all earlier writes.
+        `after`: first wait until it includes one write, identified by the `x-anvil-change` header of its S3 response.
+        `limit`: the maximum number of hits. By default all are returned, fetched page by page as you iterate.
         """
         request = searches.search_request(bucket, text, where, prefix, suffix)
         request.order_by, request.descending, request.fresh, request.after = order_by, descending, fresh, after
@@ -171,7 +171,7 @@ class AsyncSearching:
         prefix: str = "",
         suffix: str = "",
     ) -> Mapping[str, Mapping[str, int]]:
-        """How often each value of up to 8 fields occurs among up to 10,000 hits, the most frequent first.
+        """Count how often each value of up to 8 fields occurs among up to 10,000 hits, most frequent first.
 
         `text`, `where`, `prefix`, `suffix`: as in `search`.
         """
@@ -186,7 +186,7 @@ class AsyncSearching:
 
 
 class AsyncIndexes:
-    """Made by `indexes` of the client."""
+    """Manages the text indexes of buckets. Available as the client's `indexes` property."""
 
     def __init__(self, session: Session) -> None:
         self._session = session
@@ -201,12 +201,12 @@ class AsyncIndexes:
         fields_only: bool = False,
         language: str = "",
     ) -> IndexInfo:
-        """Begins to build it, or to build it again, and returns at once.
+        """Start building or rebuilding the text index of a bucket, and return without waiting for it.
 
-        `prefix`, `suffix`: only such keys.
-        `fields`: to order results by, as in `{"created": "date"}`; also `text`, `number` and `boolean`.
-        `fields_only`: no words, which is quicker and smaller.
-        `language`: by which words are stemmed, such as `german`, or `none`. The default is `english`.
+        `prefix`, `suffix`: index only the keys that match.
+        `fields`: the sortable fields, such as `{"created": "date"}`. Other types are `text`, `number` and `boolean`.
+        `fields_only`: do not index words, which is faster and takes less space.
+        `language`: the language for stemming, such as `german`, or `none`. The default is `english`.
         """
         request = pb.CreateIndexRequest(
             bucket=bucket, prefix=prefix, suffix=suffix, fields=fields, fields_only=fields_only, language=language
@@ -214,13 +214,13 @@ class AsyncIndexes:
         return await searches.create_index(self._session, request)
 
     async def get(self, bucket: str) -> IndexInfo:
-        """Raises `NotFound`."""
+        """Return the definition and state of a bucket's text index. Raises `NotFound` if there is none."""
         return await searches.get_index(self._session, bucket)
 
     def list(self) -> AsyncIterator[IndexInfo]:
-        """Those of all buckets that the app may read."""
+        """Iterate over the text indexes of all buckets that the app may read."""
         return searches.list_indexes(self._session)
 
     async def delete(self, bucket: str) -> None:
-        """Objects stay as they are. Succeeds where there is no index."""
+        """Delete the text index of a bucket, if it has one. The objects are not affected."""
         await searches.delete_index(self._session, bucket)

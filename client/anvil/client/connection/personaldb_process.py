@@ -18,7 +18,7 @@ from anvil.client import errors
 
 _EXTRA: Final = ("apsw", "botocore", "cryptography", "defusedxml")
 _BOOTSTRAP: Final = "import sys; sys.path[:] = sys.argv[1:]; from anvil.personaldb.worker import main; main()"
-"""The child imports from the same directories as its parent, and so runs the same version of this package."""
+"""The child's startup code. It uses the parent's import path, so both run the same version of this package."""
 
 _BY_CLASS: Final[Mapping[str, type[errors.AnvilError]]] = {
     "ConfirmationNeededError": errors.ConfirmationNeeded,

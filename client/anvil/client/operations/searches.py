@@ -1,4 +1,4 @@
-"""Searches, and the text indexes of buckets."""
+"""Implements the client's calls for searching buckets and managing text indexes."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from anvil.client.values import Hit, IndexInfo
 logger = logging.getLogger("anvil.client")
 
 MOST_HITS: Final = 100
-"""On a page: a program that wants the best few should not wait for a thousand."""
+"""The maximum number of hits per page. It is small so that the best hits arrive quickly."""
 
 
 def search_request(
@@ -29,7 +29,7 @@ def search_request(
 
 
 def _plain(value: Any) -> Any:
-    """What JSON has no type for, as the store reads it."""
+    """Convert a filter value to JSON types. Dates and times become ISO 8601 strings."""
     match value:
         case Mapping():
             return {name: _plain(each) for name, each in value.items()}
@@ -45,7 +45,7 @@ def _plain(value: Any) -> Any:
 async def search(
     session: Session, request: pb.SearchRequest, limit: int | None, on_page: Callable[[pb.SearchResponse], None]
 ) -> AsyncGenerator[Hit, None]:
-    """Page by page; one may have no hits, and others follow."""
+    """Yield up to `limit` hits, fetching pages as needed. A page can be empty although more follow."""
     left = limit
     while left is None or left > 0:
         request.page_size = MOST_HITS if left is None else min(left, MOST_HITS)
