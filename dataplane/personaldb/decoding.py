@@ -1,5 +1,7 @@
-"""What a changeset changes, and whether it fits the schema. Runs in a process of its own: this is C that parses
-the bytes of clients."""
+"""Decodes PersonalDB payloads, and validates them against the group's schema.
+
+It runs in a separate process, because SQLite's C code parses bytes that clients have sent.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,7 @@ class _DamagedHistoryError(NotShareable):
 
 
 def _answer(task: dict[str, Any], data: bytes) -> bytes:
-    """`Y` and a document, or `N` and the reason; `D` in its place if an earlier entry is at fault."""
+    """Run a task. Return `Y` and the result, `N` and a reason, or `D` and a reason if an earlier entry is damaged."""
     try:
         if task["kind"] == PROJECTION:
             return b"Y" + _derive(data, task["parts"], task["wanted"], task["readers"])
@@ -55,7 +57,7 @@ def _answer(task: dict[str, Any], data: bytes) -> bytes:
 
 
 def _derive(data: bytes, parts: Parts, wanted: dict[str, Any], readers: dict[str, Any]) -> bytes:
-    """A file with some of what the parts of `data` make together."""
+    """Replay the entries in `data`, and return the projection file that `wanted` defines."""
     shared = {name: Shared(frozenset(folders), frozenset(rows)) for name, (folders, rows) in readers.items()}
     return derive(_entries(data, parts), wanted, shared)
 
@@ -70,7 +72,7 @@ def _entries(data: bytes, parts: Parts) -> Iterator[tuple[Kind, bytes]]:
 
 
 def _try(data: bytes, parts: Parts, kind: Kind) -> None:
-    """Check the payload that follows the parts against the rows that they make."""
+    """Replay the entries in `parts`, and check the payload that follows them against the resulting rows."""
     database, schema = replay(_entries(data, parts))
     payload = data[sum(size for _, size, _ in parts) :]
     if kind is Kind.SNAPSHOT:
@@ -111,7 +113,7 @@ def _described(database: apsw.Connection) -> dict[str, Any]:
 
 
 def _changes(data: bytes, tables: dict[str, Any]) -> dict[str, dict[str, int]]:
-    """How many rows of each table it inserts, updates and deletes."""
+    """Validate a changeset, and return its numbers of inserts, updates and deletes by table."""
     counts: dict[str, Counter[str]] = {}
     try:
         apsw.Changeset.invert(data)  # fails for a patchset, which devices cannot merge
@@ -144,14 +146,14 @@ def _is_complete(change: Any) -> bool:
 
 
 def _sets_key(change: Any) -> bool:
-    """Then it could replace another row than the one that it names."""
+    """Return whether an update changes the primary key, which could replace a row other than the one it names."""
     old, new = rows_of(change)
     assert old is not None and new is not None, "updates have both"
     return any(new[place] is not apsw.no_change and new[place] != old[place] for place in change.pk_columns)
 
 
 def _rows(data: bytes, tables: list[str]) -> dict[str, str]:
-    """Names of the rows that it changes in these tables, with the table of each; one more than `MAX_ROWS` at most."""
+    """Map the name of each changed row in these tables to its table. Stop after `MAX_ROWS` + 1 rows."""
     found: dict[str, str] = {}
     try:
         for change in apsw.Changeset.iter(data):

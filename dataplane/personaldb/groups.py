@@ -1,7 +1,6 @@
-"""`PersonalDbs`: groups that share a SQLite file agree on one chain of changes.
+"""Maintains the single chain of entries of each group that shares a SQLite file.
 
-Each change is checked in a process of its own, certified, and appended if the group's head is still the one it was made
-on. Must not know: who may do so, the wire.
+Each change is validated in a separate process, signed, and appended if it is based on the group's current head.
 """
 
 from __future__ import annotations
@@ -29,25 +28,25 @@ from dataplane.personaldb.signing import SigningKeys
 from dataplane.personaldb.stored_history import Read, load_history
 
 _NODE: Final = "node"
-"""Author of renewals."""
+"""The author name of renewal entries."""
 _MOST_ANSWERED: Final = 2 * MAX_ROWS * MAX_NAME_BYTES
 _LIMITS: Final = Limits(memory_bytes=1 << 30, cpu_seconds=30)
 _MAX_TRIAL_BYTES: Final = 256 << 20
-"""Of the newest snapshot and the entries after it."""
+"""The maximum size of the newest snapshot and later entries that are replayed to check a schema or snapshot."""
 _TRIAL_LIMITS: Final = Limits(memory_bytes=2 << 30, cpu_seconds=120)
 
 Pieces = Callable[[], AsyncIterator[bytes | memoryview]]
 
 
 class Rights(Protocol):
-    """Of an entry's author."""
+    """The write permissions of an entry's author."""
 
     async def has_all(self) -> bool:
-        """Whether it may change all tables, and the schema."""
+        """Return whether the author may change all tables and the schema."""
         ...
 
     async def refused(self, names: Sequence[str]) -> list[str]:
-        """Of tables or rows, by their names below the group's, those that it may not change."""
+        """Return the tables or rows that the author may not change. Names are relative to the group."""
         ...
 
     def guarded(self, tables: Sequence[str]) -> list[str]:
@@ -64,18 +63,18 @@ class UnreadablePayloadError(Exception):
 
 
 class NotAllowed(Exception):
-    """The message says what an author may not change, and what would allow it."""
+    """The author may not make a change. The message names the change and the permission that it needs."""
 
 
 @dataclass(frozen=True, slots=True)
 class Payload:
-    """What an entry changes."""
+    """The content of an entry: a changeset, a schema or a snapshot."""
 
     hash: str
     size: int
     pieces: Pieces
     inline: bytes | None
-    """None: it is an object."""
+    """The content, or None if it is stored as an object."""
     stored: PayloadObject | None = None
 
 
@@ -88,18 +87,18 @@ def payload_of(data: bytes) -> Payload:
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """An entry that somebody wants to append."""
+    """An entry that has been submitted but not yet appended."""
 
     index: int
     previous: str
-    """Hash of the entry before it."""
+    """The hash of the preceding entry."""
     kind: Kind
     payload: Payload
     author: str
 
 
 class PersonalDbs:
-    """One per worker."""
+    """Creates PersonalDB groups and appends their entries. Each worker has one instance."""
 
     def __init__(self, pool: MetadataPool, ring: KeyRing) -> None:
         self.rows = GroupRows(pool)
@@ -112,9 +111,10 @@ class PersonalDbs:
         await self._nursery.close()
 
     async def create(self, bucket_id: int, name: str, schema: bytes, author: str) -> tuple[Group, bool]:
-        """The group, and whether it is new: again with the same schema it is found until there is a second entry.
+        """Create a group, and return it and whether it is new.
 
-        Raises `AlreadyExists`, `InvalidArgument`.
+        A retry with the same schema and author returns the existing group until that has a second entry. Raises
+        `AlreadyExists` otherwise, or `InvalidArgument` for an invalid schema.
         """
         wanted = Proposal(1, GENESIS, Kind.SCHEMA, payload_of(schema), author)
         tables = await self._decoded(wanted)
@@ -128,9 +128,10 @@ class PersonalDbs:
         return await self.rows.find(bucket_id, name), True
 
     async def submit(self, group: Group, wanted: Proposal, rights: Rights, read: Read) -> StoredEntry:
-        """Again with the same it answers the same. `read` gives access to the payloads that are objects.
+        """Validate, sign and append an entry. A retry of the same proposal returns the same entry.
 
-        Raises `PreconditionFailed` where the head is another one by now, `InvalidArgument`, `NotAllowed`.
+        `read` gives access to the payloads that are objects. Raises `PreconditionFailed` if the head has moved,
+        `InvalidArgument` or `NotAllowed`.
         """
         if (group.head_index + 1, group.head_hash) != (wanted.index, wanted.previous):
             return await self._former(group, wanted)
@@ -148,7 +149,7 @@ class PersonalDbs:
         return entry
 
     async def renewed(self, group: Group) -> Group:
-        """With a new last entry where the last one was signed by a key that was revoked since."""
+        """Append a renewal entry if the last entry's key has been revoked, and return the updated group."""
         revoked = {key.name for key in await self.keys.all() if key.revoked is not None}
         if not revoked:
             return group
@@ -190,7 +191,7 @@ class PersonalDbs:
         raise InvalidArgument("body", f"{wanted.payload.size} bytes", reason)
 
     async def _judge(self, wanted: Proposal, tables: Sequence[str], rights: Rights) -> None:
-        """Who may not change a table must be allowed each of its rows that the entry changes."""
+        """Raise `NotAllowed` unless the author may change each affected table, or else each of its affected rows."""
         if wanted.kind is not Kind.CHANGESET:
             raise NotAllowed("you may not change the schema")
         if not (tables := await rights.refused(tables)):
@@ -237,7 +238,7 @@ class PersonalDbs:
         )
 
     async def _former(self, group: Group, wanted: Proposal) -> StoredEntry:
-        """The answer that a client may not have received."""
+        """Return the stored entry if the proposal is a retry of it. Otherwise raise `PreconditionFailed`."""
         found = await self.rows.page(group, wanted.index - 1, 1)
         if not _is_same(found, wanted):
             raise PreconditionFailed("previous")
@@ -260,7 +261,7 @@ class PersonalDbs:
         return StoredEntry(text, key.sign(text.encode()), payload.inline)
 
     async def _decoded(self, wanted: Proposal, tables: dict[str, Any] | None = None) -> dict[str, Any]:
-        """Tables of a schema, or counts of changes. Raises `InvalidArgument`."""
+        """Validate a payload, and return a schema's tables or a changeset's counts. Raises `InvalidArgument`."""
         return await self._asked({"kind": wanted.kind, "tables": tables}, wanted.payload)
 
     async def _asked(self, task: dict[str, Any], payload: Payload) -> dict[str, Any]:
@@ -283,5 +284,5 @@ def _is_same(found: list[StoredEntry], wanted: Proposal) -> bool:
 
 
 def installed() -> bool:
-    """Whether the extra `personaldb` is."""
+    """Return whether the `personaldb` extra is installed."""
     return find_spec("apsw") is not None

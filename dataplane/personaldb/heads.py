@@ -1,4 +1,4 @@
-"""`Heads`: tells who waits for a group that it has new entries. Must not know: who may, the wire."""
+"""Notifies waiting callers when a PersonalDB group has new entries."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Places(Protocol):
 
 
 class Heads:
-    """One per worker. It looks once a second, for all that are waited for together, and only while somebody waits."""
+    """Polls the heads of all watched groups together, once a second while any caller waits. There is one per worker."""
 
     def __init__(self, places: Places, look_seconds: float = LOOK_SECONDS) -> None:
         self._places = places
@@ -34,7 +34,10 @@ class Heads:
         self._looking: asyncio.Task[None] | None = None
 
     async def beyond(self, group_id: int, name: str, index: int, seconds: float) -> Place | None:
-        """The last entry, once there is one after `index`; None where that takes longer. Raises `NoSuchKey`."""
+        """Wait for an entry after `index` and return the head, or None on timeout.
+
+        Raises `NoSuchKey` if the group has been deleted.
+        """
         moved: asyncio.Future[Place] = asyncio.get_running_loop().create_future()
         self._waiting[moved] = _Wanted(group_id, name, index)
         if self._looking is None:

@@ -1,9 +1,8 @@
-"""`Projections`: read-only SQLite files with some tables, columns and rows of a group, kept up to date beside it.
+"""Generates projections: read-only SQLite files with selected tables, columns and rows of a group.
 
-A definition is `{KEY: {TABLE: {"columns": [...], "where": {COLUMN: VALUE}}}}`: the object KEY of the group's bucket
-gets the table's rows in which the columns have these values; all columns and rows where nothing else is said. In place
-of a column, `"$reader": USER` stands for the rows that relationships let this user read. Must not know: who may define
-it, how objects are stored.
+A definition is `{KEY: {TABLE: {"columns": [...], "where": {COLUMN: VALUE}}}}`. The object KEY in the group's bucket is
+kept up to date with the table's rows that have these values. By default all columns and rows are included. In place of
+a column, `"$reader": USER` selects the rows that relationships let this user read.
 """
 
 from __future__ import annotations
@@ -26,12 +25,12 @@ _LIMITS: Final = Limits(memory_bytes=1 << 30, cpu_seconds=30)
 
 Definition = dict[str, Any]
 Readers = dict[str, tuple[list[str], list[str]]]
-"""The folders and rows that each may read, as `row_names.Shared` has them."""
+"""The folders and rows that each reader may read, as in `row_names.Shared`."""
 Write = Callable[[str, bytes], Awaitable[None]]
 
 
 def read_definition(text: bytes) -> Definition:
-    """Raises `InvalidArgument`."""
+    """Parse a projection definition from JSON. Raises `InvalidArgument` if it is invalid."""
     try:
         found = json.loads(text)
         for tables in found.values():
@@ -62,7 +61,10 @@ class Projections:
         await self._nursery.close()
 
     async def write(self, group: Group, definition: Definition, readers: Readers, read: Read, write: Write) -> None:
-        """All files, as the group is now. Raises `InvalidArgument`, and what `read` and `write` do."""
+        """Write all projection files for the group's current state.
+
+        Raises `InvalidArgument` if one cannot be generated. Errors from `read` and `write` propagate.
+        """
         history = await load_history(self._rows, group)
         for key, wanted in definition.items():
             task = {"kind": PROJECTION, "parts": history.parts, "wanted": wanted, "readers": readers}

@@ -1,6 +1,6 @@
-"""What a caller who was let in may do with a group: S3's operations and the native API have the same.
+"""Defines the operations on a PersonalDB group that the S3 API and the native API offer to an authorized caller.
 
-`s3gateway/operations/personaldb.py` implements it.
+`s3gateway/operations/personaldb.py` implements them.
 """
 
 from __future__ import annotations
@@ -15,32 +15,32 @@ from dataplane.personaldb.heads import Heads
 
 
 class Head(NamedTuple):
-    """How far a group is, and the keys that its entries are checked with."""
+    """The current state of a group, and the keys that verify its entries."""
 
     group: Group
     keys: Sequence[StoredKey]
 
 
 class SharedGroup(Protocol):
-    """All raise `NoSuchKey` where there is no such group."""
+    """The operations on one group. Those that need an existing group raise `NoSuchKey` if there is none."""
 
     @property
     def heads(self) -> Heads: ...
 
     async def create(self, schema: bytes) -> Head:
-        """Again with the same schema it answers the same. Raises `AlreadyExists`, `InvalidArgument`."""
+        """Create the group. A retry with the same schema succeeds. Raises `AlreadyExists` or `InvalidArgument`."""
         ...
 
     async def head(self) -> Head: ...
 
     async def read(self, after: int) -> tuple[Head, Sequence[StoredEntry]]:
-        """Some of the entries that follow; none, beyond the head."""
+        """Return the head and a page of the entries that follow `after`. The page is empty beyond the head."""
         ...
 
     async def submit(self, index: int, previous: str, kind: Kind, payload: bytes, payload_hash: str) -> StoredEntry:
-        """`payload_hash`: of the object that has the payload instead; "" where there is none.
+        """Append an entry. `payload_hash` identifies the object that holds the payload, or is "" if it is inline.
 
-        Raises `PreconditionFailed` where the group has moved on, `AccessDenied`, `InvalidArgument`.
+        Raises `PreconditionFailed` if the head has moved, `AccessDenied` or `InvalidArgument`.
         """
         ...
 

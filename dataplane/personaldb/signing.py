@@ -1,7 +1,4 @@
-"""`SigningKeys`: the keys that certify entries. Private ones are encrypted as all secrets are.
-
-Must not know: groups, entries.
-"""
+"""Manages the keys that sign PersonalDB entries. Private keys are encrypted like all other secrets."""
 
 from __future__ import annotations
 
@@ -15,11 +12,11 @@ from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.personaldb.key_rows import KeyRows, StoredKey
 
 _REMEMBERED_SECONDS: Final = 5.0
-"""So long a revoked key may still sign."""
+"""The time for which the current key is cached, and thus for which a revoked key may still sign."""
 
 
 class SigningKeys:
-    """One per worker. The first key of a region is made when it is needed."""
+    """A worker's cache of the signing key. The first key of a region is created on demand."""
 
     def __init__(self, rows: KeyRows, ring: KeyRing) -> None:
         self._rows = rows
@@ -28,7 +25,7 @@ class SigningKeys:
         self._until = 0.0
 
     async def current(self) -> tuple[str, Ed25519PrivateKey]:
-        """Its name, and the key. Raises `EncryptionKeyMissing`, `MetadataUnavailable`."""
+        """Return the signing key's name and private key. Raises `EncryptionKeyMissing` or `MetadataUnavailable`."""
         if self._current is None or time.monotonic() > self._until:
             usable = [key for key in await self._rows.all() if key.revoked is None]
             stored = usable[-1] if usable else await self._make()
@@ -55,5 +52,5 @@ def new_key(ring: KeyRing) -> StoredKey:
 
 
 def _context(name: str) -> str:
-    """Binds an encrypted key to its row."""
+    """Return the encryption context that binds an encrypted key to its row."""
     return f"personaldb key:{name}"

@@ -1,4 +1,4 @@
-"""`StoredHistory`: the entries from which a sandboxed process rebuilds a group's rows."""
+"""Loads the entries from which a sandboxed process rebuilds a group's rows."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Read = Callable[[str], AsyncIterator[bytes | memoryview]]
 @dataclass(frozen=True, slots=True)
 class StoredHistory:
     entries: list[tuple[Statement, bytes | None]]
-    """Each with its payload, unless that is an object."""
+    """The statement and payload of each entry. The payload is None if it is stored as an object."""
 
     @property
     def parts(self) -> list[tuple[str, int, str]]:

@@ -26,7 +26,7 @@ from anvil.personaldb.format.tables import attach_scratch, difference
 from anvil.personaldb.format.values import name_of
 
 _WRITE_VERSION: Final = 18
-"""Its position in the header of a SQLite file."""
+"""The position of the write version in the header of a SQLite file."""
 _NEWEST_WRITE_VERSION: Final = 2
 
 

@@ -1,4 +1,4 @@
-"""Prepares a merge across schemas: what a migration did to the rows must not pass for somebody's edit.
+"""Prepares a merge across schemas, so that values written by a migration are not mistaken for a user's edits.
 
 The connection has the converted base as `main`, and the files of the plan attached.
 """
@@ -55,7 +55,7 @@ def align(database: apsw.Connection, plan: Plan, fills: Mapping[Name, Fill]) -> 
 
 
 def keep_newer_revision(database: apsw.Connection, plan: Plan) -> None:
-    """Make the group's Alembic revision no change if the file is ahead. Two revisions would look like two branches."""
+    """Ignore the group's Alembic revision if the file is ahead. Two revisions would look like two branches."""
     if plan.is_ahead and has_records(layout_of(plan.target), ALEMBIC):
         database.execute(
             f"DELETE FROM {THEIRS}.{ALEMBIC}; "
@@ -66,7 +66,10 @@ def keep_newer_revision(database: apsw.Connection, plan: Plan) -> None:
 def _align_column(
     database: apsw.Connection, tables: _Tables, name: str, sides: tuple[bool, bool], fill: Fill | None
 ) -> Iterator[Conflict]:
-    """The base has the values that the group's migration gave to the column, if the group has the column."""
+    """Set the base values of a new column, and yield conflicts for its values in deleted rows.
+
+    If the group has the column, the base starts with the values that the group's migration assigned.
+    """
     is_mine, is_theirs = sides
     layout, column = tables.layout, name_of(name)
     definition = layout.columns[name]
@@ -138,7 +141,7 @@ def _values_of_deleted_rows(
 
 
 def _share_rekeyed_rows(database: apsw.Connection, tables: _Tables) -> None:
-    """Keep once the equal rows of a table to which both sides have given another primary key."""
+    """Add equal rows to the base if both sides changed the table's primary key, so that they are not duplicated."""
     columns = ", ".join(map(name_of, tables.layout.columns))
     database.execute(
         f"INSERT OR IGNORE INTO {tables.base} ({columns}) SELECT {columns} FROM {tables.theirs} t "

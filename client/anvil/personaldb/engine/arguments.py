@@ -60,7 +60,7 @@ def parse_moment(text: str) -> Moment:
 
 
 def _split_alias(text: str) -> tuple[str | None, str]:
-    """A colon after the first slash is part of the group's name."""
+    """Split a group argument into its alias and name. A colon after the first slash is part of the name."""
     alias, colon, rest = text.partition(":")
     if text.startswith("s3://") or not colon or "/" in alias:
         return None, text.removeprefix("s3://")

@@ -1,6 +1,6 @@
-"""`BaseCopy`: the file beside the live one, with the rows as last agreed, and all entries with their certificates.
+"""Manages the base copy: a file next to the live file, with the last agreed rows and the group's signed entries.
 
-One SQLite file, so that rows and entries change together or not at all. Its own tables are named `_anvil_...`.
+It is a single SQLite file, so rows and entries change atomically. Its internal tables are named `_anvil_...`.
 """
 
 from __future__ import annotations
@@ -39,9 +39,9 @@ from anvil.personaldb.format.values import name_of
 FORMAT: Final = 1
 SUFFIX: Final = "-anvil"
 _FORMER_SENT: Final = 100
-"""Requests without an answer that are remembered."""
+"""The maximum number of earlier unacknowledged submissions that are recorded."""
 DAMAGE: Final = (apsw.Error, AttributeError, KeyError, TypeError, ValueError)
-"""What reading it raises where bytes were changed: any value may be missing, of another type, or no UTF-8."""
+"""The exceptions that reading a corrupt base copy can raise. Any value may be missing, mistyped or invalid UTF-8."""
 
 _OWN_TABLES: Final = """
     CREATE TABLE _anvil_state (name TEXT PRIMARY KEY, value) WITHOUT ROWID;
@@ -58,7 +58,7 @@ _OWN_TABLES: Final = """
 
 class BaseCopy:
     def __init__(self, path: Path) -> None:
-        """Raises `SyncError` where it is none."""
+        """Open a base copy. Raises `SyncError` if the file is unreadable or has an unknown format."""
         self.path = path
         try:
             self.database = opened(path)
@@ -66,7 +66,7 @@ class BaseCopy:
             if (found := state["format"]) != FORMAT:
                 raise SyncError(f"{path} has the format {found}, this version knows {FORMAT}: update Anvil")
             self.name: str = state["name"]
-            """BUCKET/GROUP."""
+            """The name of the group, as `BUCKET/GROUP`."""
             self.group: str = state["group"]
             self.tables: Tables = tables_of(self.database)
         except DAMAGE as error:
@@ -89,7 +89,7 @@ class BaseCopy:
 
     @cached_property
     def head(self) -> tuple[int, str]:
-        """Index and hash of the last entry."""
+        """The index and the hash of the last entry."""
         for number, statement in list(
             self.database.execute("SELECT number, statement FROM _anvil_entry ORDER BY number DESC LIMIT 1")
         ):
@@ -112,16 +112,19 @@ class BaseCopy:
 
     @cached_property
     def send_tag(self) -> str:
-        """A random value that tells this device's unsent changes from equal changes of another device."""
+        """A random value that distinguishes this device's unsent changes from equal changes of another device."""
         return self.state("send_tag") or secrets.token_urlsafe(9)
 
     def was_sent(self, number: int, payload_hash: str) -> bool:
-        """From here, though no answer came. A request that seemed lost may arrive after later ones."""
+        """Return whether this device submitted the entry without receiving a response.
+
+        A request that seemed lost may arrive after later ones.
+        """
         state = self._sent()
         return state.get("sent_number") == number and payload_hash in (state["sent_hash"], *_former(state))
 
     def remember_sent(self, number: int, payload_hash: str) -> None:
-        """Until something is appended: after that no request for this number is accepted."""
+        """Record a submission until the next append, after which no request for this entry number can succeed."""
         state = self._sent()
         former = [each for each in (state.get("sent_hash"), *_former(state)) if each not in (None, payload_hash)]
         values = {"sent_number": number, "sent_hash": payload_hash, "sent_former": json.dumps(former[:_FORMER_SENT])}
@@ -133,12 +136,15 @@ class BaseCopy:
 
     @cached_property
     def live_pages(self) -> tuple[int, bytes]:
-        """The last entry when both files were equal, and digests of the live one's pages; none where it is unknown."""
+        """The last entry at which the live file equaled this copy, and the live file's page digests at that time.
+
+        The digests are empty if they are unknown.
+        """
         found = dict(list(self.database.execute("SELECT name, value FROM _anvil_state WHERE name LIKE 'live%'")))
         return found.get("live_entry", 0), found.get("live_pages", b"")
 
     def remember_live_pages(self, pages: bytes) -> None:
-        """They are equal now."""
+        """Record that the live file, which has these page digests, now equals the base copy."""
         number, _ = self.head
         if (number, pages) != self.live_pages:
             rows = ("live_entry", number, "live_pages", pages, "send_tag", None)
@@ -147,7 +153,7 @@ class BaseCopy:
 
     @property
     def brought_back(self) -> set[Place]:
-        """Rows that others have deleted and that are still to be sent again, since they were changed here."""
+        """The rows that other devices have deleted, but that were changed locally and must still be sent again."""
         return self._brought_back(only_renumbered=False)
 
     @property
@@ -165,7 +171,7 @@ class BaseCopy:
         return {(names.get(one.table, one.table), one.new_key or one.key) for one in wanted}
 
     def changed_since_equal(self) -> set[Place]:
-        """By entries, since the live file was last as this one."""
+        """Return the rows that entries have changed since the live file last equaled the base copy."""
         query = "SELECT payload FROM _anvil_entry WHERE number > ? AND kind = 'changeset'"
         return changed_in(payload for (payload,) in self.database.execute(query, (self.live_pages[0],)))
 
@@ -181,7 +187,7 @@ class BaseCopy:
         return bytes(rows[0][0]) if rows else b""
 
     def since_snapshot(self) -> tuple[int, int]:
-        """Entries after the last snapshot that was made or tried, and their bytes."""
+        """Return the number and total payload size of the entries since the last snapshot or attempted snapshot."""
         ((count, size),) = list(
             self.database.execute(
                 "SELECT count(*), coalesce(sum(length(payload)), 0) FROM _anvil_entry WHERE number > max("
@@ -192,16 +198,16 @@ class BaseCopy:
         return count, size
 
     def remember_snapshot_tried(self) -> None:
-        """What is refused now is not made again with each sync."""
+        """Record a snapshot attempt, so that a rejected snapshot is not retried on every sync."""
         self.database.execute("INSERT OR REPLACE INTO _anvil_state VALUES ('snapshot_tried', ?)", (self.head[0],))
 
     def rows_bytes(self) -> int:
-        """About so much is a snapshot."""
+        """Estimate the size of a snapshot in bytes."""
         ((entries,),) = list(self.database.execute("SELECT coalesce(sum(length(payload)), 0) FROM _anvil_entry"))
         return int(self.database.pragma("page_count")) * int(self.database.pragma("page_size")) - int(entries)
 
     def append(self, entries: Sequence[Received], conflicts: Sequence[Conflict] = ()) -> None:
-        """The rows change with them."""
+        """Store entries and their conflicts, and apply the entries to the rows, in one transaction."""
 
         def work() -> None:
             for entry in entries:
@@ -238,7 +244,7 @@ class BaseCopy:
             self._forget("schema")
 
     def _forget(self, name: str) -> None:
-        """What was read once, and has changed."""
+        """Invalidate a cached property."""
         vars(self).pop(name, None)
 
 
@@ -257,7 +263,10 @@ def add_entry(database: apsw.Connection, entry: Received) -> None:
 
 
 def make_base_copy(path: Path, name: str, group: str, first: Received) -> None:
-    """Of a schema, without rows or entries; or of a snapshot, which is its first entry. Whole or not at all."""
+    """Create a base copy atomically from a schema entry or a snapshot.
+
+    A schema yields a copy without rows or entries. A snapshot is stored as the copy's first entry.
+    """
     is_snapshot = read_statement(first.statement).kind is Kind.SNAPSHOT
 
     def fill(database: apsw.Connection) -> None:
@@ -278,7 +287,7 @@ def make_base_copy(path: Path, name: str, group: str, first: Received) -> None:
 
 
 def make_live_file(path: Path, agreed: BaseCopy) -> None:
-    """With the rows that are agreed. Raises `FileExistsError`."""
+    """Create the live file from the rows of the base copy. Raises `FileExistsError` if it exists."""
 
     def fill(database: apsw.Connection) -> None:
         copy_rows(database, agreed)
@@ -288,7 +297,7 @@ def make_live_file(path: Path, agreed: BaseCopy) -> None:
 
 
 def snapshot_of(agreed: BaseCopy) -> bytes:
-    """The bytes of a SQLite file."""
+    """Return a snapshot of the agreed schema and rows, as the bytes of a SQLite file."""
 
     def fill(database: apsw.Connection) -> None:
         copy_rows(database, agreed)
@@ -301,7 +310,7 @@ def snapshot_of(agreed: BaseCopy) -> bytes:
 
 
 def copy_rows(database: apsw.Connection, agreed: BaseCopy) -> None:
-    """Into an empty file, with the tables."""
+    """Copy the tables and rows of the base copy into an empty database."""
     make_schema(database, agreed.schema, ("table",))
     database.execute("ATTACH ? AS agreed", (str(agreed.path.absolute()),))
     database.execute("BEGIN")
@@ -314,7 +323,10 @@ def copy_rows(database: apsw.Connection, agreed: BaseCopy) -> None:
 
 
 def make_file(path: Path, fill: Callable[[apsw.Connection], None], *, replaces: bool, content: bytes = b"") -> None:
-    """Written beside its place, durable, and then moved there. `content`: what `fill` begins with."""
+    """Create a SQLite file atomically and durably, through a temporary file in the same directory.
+
+    The file starts with the bytes of `content` and is then populated by `fill`.
+    """
     descriptor, name = tempfile.mkstemp(dir=path.absolute().parent, prefix=f".{path.name}-")
     temporary = Path(name)
     try:

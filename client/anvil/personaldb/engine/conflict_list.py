@@ -21,7 +21,7 @@ from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.format.tables import in_transaction, opened
 
 _CLEARED: Final = '{"cleared": true, '
-"""The beginning of a stub's document."""
+"""The prefix of the JSON document of a cleared conflict."""
 _IS_LISTED: Final = f"substr(document, 1, {len(_CLEARED)}) != '{_CLEARED}'"
 _REPORTED: Final = "conflicts_reported"
 
@@ -29,7 +29,7 @@ _REPORTED: Final = "conflicts_reported"
 @dataclass(frozen=True, slots=True)
 class StoredConflict:
     id: int | None
-    """None until the next sync, if the sync that found the conflict was interrupted."""
+    """The conflict's ID. It is None until the next sync if the sync that found the conflict was interrupted."""
     entry: int
     """The last entry of the group's history that the merge included."""
     conflict: Conflict
@@ -101,7 +101,7 @@ def _stored(agreed: BaseCopy, after: int = 0) -> list[StoredConflict]:
 
 
 def _stub(conflict: Conflict) -> str:
-    """Keep only what the next send needs in order to flag a row that is brought back."""
+    """Return the document of a cleared conflict. It has only what the next send needs to flag a resurrected row."""
     stub = Conflict("", (), "")
     if conflict.brought_back:
         stub = Conflict(conflict.table, conflict.key, "", brought_back=True, new_key=conflict.new_key)

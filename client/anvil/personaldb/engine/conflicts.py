@@ -1,4 +1,4 @@
-"""What a merge could not keep, and the form in which that is stored.
+"""Defines and serializes conflicts, which record the data that a merge could not keep.
 
 A stored conflict is one JSON document. Format 2 holds every SQLite value exactly. Documents without a format come from
 earlier releases, which stored blobs as the text of their Python literals.
@@ -23,7 +23,7 @@ _FORMAT: Final = 2
 
 
 class Policy(enum.StrEnum):
-    """Whose value stays when both sides changed the same column of a row."""
+    """The side whose value wins when both sides changed the same column of a row."""
 
     MINE = "mine"
     THEIRS = "theirs"
@@ -37,19 +37,19 @@ class Conflict:
     column: str = ""
     kept: Any = None
     dropped: Any = None
-    """The value of `column`. Without a column it is a whole row by column names, or None if nothing was dropped."""
+    """The discarded value of `column`. Without a column, a whole row by column name, or None if nothing was lost."""
     brought_back: bool = False
     """Whether others have deleted the row and will get it back from this device."""
     new_key: Row | None = None
 
 
 def dropped_row(name: str, table: Table, row: Row, what: str) -> Conflict:
-    """Return the conflict that keeps a whole row."""
+    """Return a conflict that records a whole discarded row."""
     return Conflict(name, table.key_of(row), what, dropped=dict(zip(table.columns, row, strict=True)))
 
 
 def add_conflicts(base: apsw.Connection, entry: int, conflicts: Iterable[Conflict]) -> None:
-    """Append to the list in the base copy, in the caller's transaction."""
+    """Append conflicts to the list in the base copy, in the caller's transaction."""
     rows = ((entry, write_conflict(conflict)) for conflict in conflicts)
     base.executemany("INSERT INTO _anvil_conflict (entry, document) VALUES (?, ?)", rows)
 

@@ -1,4 +1,4 @@
-"""`Declarations`: what a user states about changes that the files alone leave ambiguous."""
+"""Holds and validates the user's declarations, which resolve changes that are ambiguous from the files alone."""
 
 from __future__ import annotations
 
@@ -15,15 +15,18 @@ from anvil.personaldb.format.schema import Schema
 @dataclass(frozen=True, slots=True)
 class Declarations:
     renames: Sequence[str] = ()
-    """Each is `OLD=NEW` for a table, or `TABLE.OLD=NEW` for a column."""
+    """The declared renames, each `OLD=NEW` for a table or `TABLE.OLD=NEW` for a column."""
     drops: Sequence[str] = ()
-    """Each is `TABLE` or `TABLE.COLUMN`: it was dropped, not renamed."""
+    """The tables and columns that were dropped rather than renamed, each `TABLE` or `TABLE.COLUMN`."""
     fills: Sequence[str] = ()
-    """Each is `TABLE.COLUMN=SQL`: the value for rows that have none in this NOT NULL column."""
+    """The values for rows that have none in a NOT NULL column, each `TABLE.COLUMN=SQL`."""
     schema: Literal["mine", "theirs"] | None = None
-    """Whose schema is the newer one, if both have changed."""
+    """The side whose schema is newer, if both have changed."""
     references: Sequence[str] = ()
-    """Each is `TABLE.COLUMN=PARENT`: the column holds row numbers of that table. Without `PARENT` it holds none."""
+    """The columns that hold row numbers of a table, each `TABLE.COLUMN=PARENT`.
+
+    An empty `PARENT` declares that the column is not a reference.
+    """
     same_rows: Sequence[str] = ()
     """The tables in which new rows of two devices are one row if they are equal or have the same unique value."""
     distinct_rows: Sequence[str] = ()
@@ -127,5 +130,5 @@ def _names(layout: Layout) -> Iterator[str]:
 
 
 def _equal_signs(text: str) -> list[int]:
-    """Names may contain the separators, so every position is tried."""
+    """Return the position of every `=`. Names may contain the character, so any of them can be the separator."""
     return [place for place, character in enumerate(text) if character == "="]

@@ -25,7 +25,7 @@ _MIN_ROWS_OF_FILE: Final = 10
 _MIN_ROWS_OF_TABLE: Final = 100
 _STATE: Final = "file_age"
 _CHANGE_COUNTER: Final = slice(24, 28)
-"""Its position in the header of a SQLite file."""
+"""The position of the change counter in the header of a SQLite file."""
 
 
 class _Age(NamedTuple):
@@ -50,7 +50,10 @@ def check_changes(path: Path, agreed: BaseCopy, changes: bytes) -> None:
 
 
 def check_migration(path: Path, agreed: BaseCopy, migration: Migration, declared_drops: Collection[str]) -> None:
-    """Like `check_changes`. The rows of dropped tables count for the file, unless the user has declared the drop."""
+    """Raise `ConfirmationNeededError` if a migration deletes most rows of the file or of a large table.
+
+    The rows of dropped tables count towards the file's total, unless the user has declared the drop.
+    """
     sources = {name: source.table for name, source in lineage_of(agreed.schema, migration).items()}
     deleted = Counter({sources[name]: count for name, count in _count(migration.changes, "DELETE").items()})
     dropped = agreed.tables.keys() - {*sources.values(), *layout_of(migration.schema), *declared_drops}

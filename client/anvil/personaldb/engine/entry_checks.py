@@ -11,7 +11,10 @@ from anvil.personaldb.engine.remote import Head, Received
 from anvil.personaldb.format.entries import Kind, check_entry, check_payload, sha256
 
 AT_ONCE: Final = 50
-"""The entries in a thread's batch. Signature checks take a third of the time to catch up, and release the GIL."""
+"""The number of entries in a thread's batch.
+
+Signature checks take a third of the time to catch up, and release the GIL.
+"""
 _MOST_THREADS: Final = 4
 
 

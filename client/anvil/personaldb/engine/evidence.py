@@ -39,7 +39,7 @@ class Overlap(NamedTuple):
     rows: int
     equal: int
     equal_values: int
-    """How many different values the equal rows have."""
+    """The number of distinct values among the equal rows."""
     old_values: int
     new_values: int
     texts: int
@@ -101,9 +101,10 @@ class TablePair:
         return Verdict.UNRELATED if is_blank or has_other_type else Verdict.UNKNOWN
 
     def _is_renamed_in_place(self, old: str, new: str, found: Overlap) -> bool:
-        """A single value proves little, because it may be the default of both columns.
+        """Return whether a column with only one distinct value was renamed.
 
-        It suffices if the column also kept its definition and its place, unless an added column would be there too.
+        A single value proves little, because it may be the default of both columns. It suffices if the column also kept
+        its definition and its position, unless an added column would be there too.
         """
         old_names, new_names = list(self.old.columns), list(self.new.columns)
         place = old_names.index(old)

@@ -12,7 +12,7 @@ from anvil.personaldb.format.values import Row, selected
 
 DJANGO: Final = "django_migrations"
 ALEMBIC: Final = "alembic_version"
-"""Has only the newest revision of each branch."""
+"""The name of Alembic's table, which holds only the newest revision of each branch."""
 _IDENTIFYING_COLUMNS: Final = {DJANGO: ("app", "name"), "schema_migrations": ("version",), ALEMBIC: ("version_num",)}
 RECORD_TABLES: Final = frozenset(_IDENTIFYING_COLUMNS)
 

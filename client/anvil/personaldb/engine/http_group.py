@@ -1,4 +1,4 @@
-"""`HttpGroup`: reaches a group through the S3 API."""
+"""Accesses a PersonalDB group through the S3 API."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ from anvil.s3.failures import CommandFailed, Refused, RefusedAlways
 _MOVED: Final = "PreconditionFailed"
 _EXISTS: Final = "OperationAborted"
 _UNREADABLE: Final = ("NoSuchKey", "InvalidObjectState", "InvalidRequest")
-"""The object is missing, archived, or encrypted with a customer's key."""
+"""The error codes for an object that is missing, archived, or encrypted with a customer's key."""
 _BYTES_AT_ONCE: Final = 64 << 20
-"""A batch of entries ends once it exceeds this size."""
+"""The total payload size after which a batch of entries ends."""
 _BEYOND_ANY: Final = 10**17
 
 
@@ -40,7 +40,7 @@ class _RefusedError(SyncError):
 
 class HttpGroup(Group):
     def __init__(self, connection: Connection, name: str) -> None:
-        """`name` is BUCKET/GROUP."""
+        """Access the group `name`, given as `BUCKET/GROUP`, over `connection`."""
         self._connection = connection
         self.name = name
 

@@ -1,8 +1,8 @@
 """Finds what was changed in the live file since the last sync, without comparing all rows.
 
-After each sync the agreed copy keeps digests of the live file's pages: at that moment the rows of both were equal. So
-they can only differ now in rows of pages that have changed since, and in rows that entries have changed since. Where
-that cannot be told all rows are compared. Must not know: groups, merging.
+After each sync, when both files have equal rows, the base copy stores digests of the live file's pages. The files can
+then differ only in the rows of pages that have changed since, and in rows that later entries have changed. If those
+rows cannot be determined, all rows are compared.
 """
 
 from __future__ import annotations
@@ -26,31 +26,34 @@ from anvil.personaldb.format.tables import joined as joined_changes
 from anvil.personaldb.format.values import RawText, Row, name_of
 
 _CHECKPOINT_MILLISECONDS: Final = 200
-"""So long a program may keep us from emptying the write-ahead log; then all rows are compared."""
+"""The maximum wait for a program that blocks the checkpoint of the write-ahead log. After it, all rows are compared."""
 _MOST_RANGES: Final = 1_000
-"""Of a table. Where more has changed all of it is compared."""
+"""The maximum number of changed ranges per table. Above it, the whole table is compared."""
 
 
 class Found(NamedTuple):
     schema: Schema
-    """Of the live file. Where the group has another one, nothing else was looked at."""
+    """The schema of the live file. If it differs from the group's, the rows were not compared."""
     changes: bytes = b""
-    """A changeset; empty where the files are equal."""
+    """The local changes as a changeset, which is empty if the files are equal."""
     pages: bytes = b""
-    """To be remembered once these changes are agreed; empty where they cannot be known."""
+    """The page digests to store once the group has accepted the changes. Empty if they are unavailable."""
 
 
 class Touched(NamedTuple):
-    """Of a table, where alone rows may differ."""
+    """The rows of a table that may differ between the live file and the base copy."""
 
     ranges: list[Range]
-    """Of rows' numbers in the live file."""
+    """The ranges of rowids to compare in the live file."""
     keys: list[Row]
-    """Primary keys, in both files."""
+    """The primary keys to compare in both files."""
 
 
 def find_changes(live: apsw.Connection, agreed: BaseCopy) -> Found:
-    """`live` has the agreed copy attached. Raises `NotShareable` where a row cannot be synced."""
+    """Return the changes in `live`, which must have the base copy attached.
+
+    Raises `NotShareable` if a row cannot be synced.
+    """
     with _still(live) as image:
         schema = read_schema(live)
         if schema != agreed.schema:
@@ -76,7 +79,7 @@ def find_changes(live: apsw.Connection, agreed: BaseCopy) -> Found:
 
 @contextmanager
 def _still(live: apsw.Connection) -> Iterator[Image | None]:
-    """A transaction during which nobody changes the file. None where a part of it is in a write-ahead log."""
+    """Hold a read transaction and yield a stable image of the file, or None if its write-ahead log is not empty."""
     if live.pragma("journal_mode") == "wal":
         live.set_busy_timeout(_CHECKPOINT_MILLISECONDS)
         with suppress(apsw.BusyError):
@@ -100,7 +103,10 @@ def _still(live: apsw.Connection) -> Iterator[Image | None]:
 
 
 def _touched(live: apsw.Connection, agreed: BaseCopy, image: Image) -> tuple[dict[str, Touched | None] | None, bytes]:
-    """By tables, and the digests of all pages. None: it cannot be told, or is too much to look at one by one."""
+    """Return the rows that may have changed, by table, and the digests of all pages.
+
+    None, for one table or instead of the mapping, means that the rows are unknown or too many to compare individually.
+    """
     roots = live.execute("SELECT name, rootpage FROM main.sqlite_schema WHERE rootpage > 0")
     trees = {name: image.tree(root) for name, root in [("sqlite_schema", 1), *roots]}
     digests = dict(image.digests(trees))
@@ -129,7 +135,7 @@ def _touched(live: apsw.Connection, agreed: BaseCopy, image: Image) -> tuple[dic
 
 
 class Numbering(enum.Enum):
-    """What the numbers by which SQLite orders a table's rows are."""
+    """The relation between a table's rowids and its primary key."""
 
     KEY = "the primary key"
     HIDDEN = "of this file only"
@@ -145,7 +151,7 @@ def _numbering(live: apsw.Connection, name: str) -> Numbering:
 
 
 def _owners(live: apsw.Connection, changed: set[int]) -> set[int]:
-    """Leaves with a row that goes on in one of these pages. Others of them are free."""
+    """Return the leaf pages with a row that overflows into one of these pages. Free pages are ignored."""
     if not changed:
         return set()
     places: dict[str, set[str]] = {}
@@ -162,7 +168,7 @@ def _owners(live: apsw.Connection, changed: set[int]) -> set[int]:
 
 
 def require_keys(live: apsw.Connection, tables: Tables) -> None:
-    """SQLite allows rows whose primary key is NULL, and does not see their changes."""
+    """Raise `NotShareable` if a row's primary key is NULL. SQLite allows such rows, but omits them from changesets."""
     for name, table in tables.items():
         if table.may_lack_key:
             lacking = " OR ".join(f"{name_of(table.columns[place])} IS NULL" for place in table.key)

@@ -27,7 +27,7 @@ class MergeHistory:
     brought_back: Collection[Place]
     """Local rows that are not new, although the base copy lacks them."""
     displaced: Collection[Place]
-    """Those of them that an earlier merge has renumbered."""
+    """The rows of `brought_back` that an earlier merge has renumbered."""
     returned: Collection[Place]
     """Deleted rows that the incoming entries bring back."""
     inserted: Collection[Place]
@@ -49,7 +49,10 @@ class Referrer(NamedTuple):
 
 
 class MergeContext:
-    """The connection has the live file as `main`, with the tables of `schema`, and the base copy as `agreed`."""
+    """The database, the incoming changes and the options of one merge.
+
+    The connection has the live file as `main`, with the tables of `schema`, and the base copy as `agreed`.
+    """
 
     def __init__(
         self,

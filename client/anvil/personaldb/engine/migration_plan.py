@@ -34,7 +34,7 @@ class Step(NamedTuple):
 
 
 class Side(NamedTuple):
-    """The live file or the group."""
+    """One side of a merge across schemas: the live file or the group."""
 
     alias: str
     schema: Schema
@@ -66,7 +66,10 @@ class Plan:
 def make_plan(
     database: apsw.Connection, origin: Schema, here: Schema, steps: Sequence[Step], declarations: Declarations
 ) -> Plan:
-    """`database` has the three files attached. Raise `DeclarationNeededError` if they leave the answer open."""
+    """Choose the target schema of a merge, and work out how each side converts to it.
+
+    `database` has the three files attached. Raises `DeclarationNeededError` if they are ambiguous.
+    """
     schemas = [origin, *(step.schema for step in steps)]
     lineages = [_same_names(origin, origin), *(step.lineage for step in steps)]
     there, to_theirs = schemas[-1], compose(*lineages)
@@ -127,7 +130,7 @@ def _position(here: Schema, schemas: Sequence[Schema]) -> int | None:
 
 
 def _through_origin(to_old: Lineage, to_new: Lineage) -> Hints:
-    """Return what follows for the tables and columns that two schemas have from their common origin."""
+    """Return binding rename hints for the tables and columns that two schemas inherit from their common origin."""
     names: dict[Name, str | None] = dict.fromkeys(new_names(to_old).values())
     kept = new_names(compose(invert(to_old), to_new))
     return Hints(

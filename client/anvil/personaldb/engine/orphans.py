@@ -1,4 +1,4 @@
-"""Keeps a merge from leaving a reference to a missing row, or to somebody else's row."""
+"""Prevents a merge from leaving a reference to a missing row, or to an unrelated row from another device."""
 
 from __future__ import annotations
 

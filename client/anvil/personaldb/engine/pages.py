@@ -1,4 +1,4 @@
-"""Finds the parts of a SQLite file that have not changed, by hashing its pages. Pure.
+"""Finds the parts of a SQLite file that have not changed, by hashing its pages.
 
 A table is a B-tree, and each leaf holds the rows of a range of rowids. If a leaf has the same bytes and the same range
 as before, its rows are unchanged. The file format is described at https://www.sqlite.org/fileformat2.html.

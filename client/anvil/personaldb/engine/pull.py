@@ -1,7 +1,7 @@
-"""Others' entries go into the live file first and into the agreed copy second, each in a transaction.
+"""Applies the entries of other devices, first to the live file and then to the base copy.
 
-Between the two the live file has a table `_anvil_merged` that tells how far it is: so whatever is interrupted, the next
-sync goes on there. Must not know: where entries come from.
+Each step is one transaction. In between, the table `_anvil_merged` in the live file records the last merged entry, so
+that the next sync can resume after an interruption.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _BATCH_BYTES: Final = 64 << 20
 
 
 def open_live(path: Path, agreed: Path | None = None) -> apsw.Connection:
-    """Raises `SyncError`."""
+    """Open the live file, and attach the base copy if one is given. Raises `SyncError` if that fails."""
     try:
         live = opened(path, agreed=agreed)
         live.execute("SELECT 1 FROM main.sqlite_schema LIMIT 1")
@@ -167,7 +167,7 @@ def _batches(entries: Iterable[Received]) -> Iterator[list[Received]]:
 
 
 def _is_own(agreed: BaseCopy, entry: Received) -> bool:
-    """Whether it was sent from here, and the answer did not arrive."""
+    """Return whether this device submitted the entry but never received the response."""
     statement = read_statement(entry.statement)
     return agreed.was_sent(statement.index, statement.payload_hash)
 
@@ -177,7 +177,7 @@ def _is_changeset(entry: Received) -> bool:
 
 
 def _segments(entries: Sequence[Received]) -> Iterator[list[Received]]:
-    """Changes that belong to one schema are merged at once."""
+    """Group consecutive changesets, which share a schema and are merged together. Other entries are yielded singly."""
     for are_changes, found in groupby(entries, _is_changeset):
         if are_changes:
             yield list(found)

@@ -1,4 +1,4 @@
-"""`Group`: the requests that the engine sends to a node, independent of the transport."""
+"""Defines the requests that the sync engine sends to a node, independent of the transport."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ class Received:
     statement: str
     signature: bytes
     payload: bytes
-    """Empty for snapshots, which only new devices need."""
+    """The entry's payload. It is empty for snapshots, which only new devices need."""
 
 
 class Group(Protocol):
-    """Every method raises `SyncError` if the node refuses or does not answer."""
+    """The interface to a group on a node. Every method raises `SyncError` if its request is rejected or fails."""
 
     name: str
-    """BUCKET/GROUP."""
+    """The name of the group, as `BUCKET/GROUP`."""
 
     def create(self, schema: bytes) -> Head:
         """Create the group with its first schema."""

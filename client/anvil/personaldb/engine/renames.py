@@ -20,9 +20,9 @@ class Hints:
     """What the group's own migrations did to the old tables and columns."""
 
     names: Mapping[Name, str | None] = field(default_factory=dict)
-    """The new name of each, or None if it was dropped."""
+    """The new name of each table and column, or None if it was dropped."""
     are_binding: bool = False
-    """If false, a hint counts only when the new file lacks the old name."""
+    """Whether the hints always apply. If false, a hint applies only when the new file lacks the old name."""
 
 
 def hints_from(lineage: Lineage, old: Layout, *, are_binding: bool = False) -> Hints:
@@ -45,7 +45,10 @@ class _Matching:
     """Pairs the old and new names of a schema's tables, or of a table's columns."""
 
     def __init__(self, old: Iterable[str], new: Iterable[str], prefixes: Collection[str]) -> None:
-        """`prefixes` are what may precede an old name in a declaration."""
+        """Start with all names unpaired.
+
+        `prefixes` are the qualifiers that may precede an old name in a declaration.
+        """
         self.gone, self.added = list(old), list(new)
         self.pairs: dict[str, str] = {}
         """The old name for each new one."""

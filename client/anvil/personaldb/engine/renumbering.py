@@ -17,7 +17,7 @@ from anvil.personaldb.format.sequences import MAX_NUMBER, raise_sequences, read_
 from anvil.personaldb.format.values import name_of, selected
 
 _DERIVED_TABLES: Final = ("django_content_type", "auth_permission")
-"""Django fills these from its models on every device, so equal rows in them are not worth a conflict."""
+"""The tables that Django fills from its models on every device. Equal rows in them are not reported as conflicts."""
 _MOVES: Final = "temp._anvil_moves"
 _NAMED_ROWS: Final = 10
 
@@ -70,7 +70,10 @@ def redirect_references(
 
 
 def _move(context: MergeContext, name: str, moves: dict[int, int], conflicts: list[Conflict]) -> dict[int, int]:
-    """Return the moves that were made. A constraint such as `CHECK (id = 1)` makes the number a row's identity."""
+    """Renumber rows and the references to them, and return the moves that succeeded.
+
+    A constraint such as `CHECK (id = 1)` prevents a move, and makes the number the row's identity.
+    """
     if moves:
         column = context.tables[name].number_column
         _update(context, name, column, moves, f"r.{name_of(column)} IN (SELECT old FROM {_MOVES})")
@@ -95,7 +98,7 @@ def _load(context: MergeContext, moves: Mapping[int, int]) -> None:
 
 
 def _free_numbers(context: MergeContext, name: str) -> Iterator[int]:
-    """Yield numbers that neither side uses. That of a row deleted here would turn a new row into an edit."""
+    """Yield numbers that neither side uses. Reusing a locally deleted number would turn a new row into an edit."""
     database, column = context.database, name_of(context.tables[name].number_column)
     used = [key for (key,) in context.incoming[name]] + [key for of, (key,) in context.history.inserted if of == name]
     for file in ("main", "agreed"):

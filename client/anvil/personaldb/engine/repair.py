@@ -1,4 +1,4 @@
-"""Uploads missing or damaged payload objects of a group again, from a device's agreed copy."""
+"""Uploads missing or damaged payload objects of a group again, from a device's base copy."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Repair:
     damaged_snapshot: int | None = None
     """The newest snapshot, if it is damaged and this device has no copy. A new snapshot replaces it."""
     conflicts: list[Conflict] = field(default_factory=list)
-    """From the sync that precedes a new snapshot."""
+    """The conflicts of the sync that precedes a new snapshot."""
 
 
 def repair_payloads(agreed: BaseCopy, group: Group) -> Repair:

@@ -1,7 +1,4 @@
-"""`Replay`: makes the rows of a group again from its entries, each of which is checked before.
-
-Must not know: where entries come from, the command line.
-"""
+"""Reconstructs the rows of a group from its entries, verifying each entry before it is applied."""
 
 from __future__ import annotations
 
@@ -26,7 +23,7 @@ from anvil.personaldb.format.schema import Schema
 
 class Replay:
     def __init__(self, database: apsw.Connection, group: str, keys: Mapping[str, bytes]) -> None:
-        """`database` is empty."""
+        """Start a replay into `database`, which must be empty."""
         self.database = database
         self.schema = Schema((), 0, 0)
         self.index, self._previous = 0, GENESIS
@@ -34,7 +31,7 @@ class Replay:
         self._keys = keys
 
     def add(self, number: int, entry: Received) -> Statement:
-        """The next one. Raises `BadEntry`."""
+        """Verify and apply the next entry, and return its statement. Raises `BadEntry` if it is invalid."""
         if not self.index and number > 1:  # a device may begin with a snapshot
             first = read_statement(entry.statement)
             if first.kind is Kind.SNAPSHOT:

@@ -1,4 +1,4 @@
-"""The rows as they were at an entry or at a time, made again from the history. Must not know: the command line."""
+"""Restores a file's rows to an earlier entry or time by replaying the group's history."""
 
 from __future__ import annotations
 
@@ -33,11 +33,11 @@ from anvil.personaldb.format.tables import apply_agreed, attach, difference, in_
 from anvil.personaldb.format.values import name_of
 
 Moment = int | datetime
-"""An entry, or the last one before a time."""
+"""A point in the history: an entry number, or a time, which selects the last entry up to that time."""
 
 
 def write_former(path: Path, agreed: BaseCopy, group: Group, moment: Moment) -> int:
-    """Write a new file with the schema and rows of then, and return the entry. Raises `SyncError`."""
+    """Write a new file with the schema and rows as of `moment`, and return the entry number. Raises `SyncError`."""
     found = 0
 
     def fill(database: apsw.Connection) -> None:
@@ -60,7 +60,7 @@ def write_former(path: Path, agreed: BaseCopy, group: Group, moment: Moment) -> 
 
 
 def bring_back(path: Path, agreed: BaseCopy, group: Group, moment: Moment, declarations: Declarations) -> None:
-    """Give the live file the rows of then, in its present schema. Raises `SyncError`, `NotShareable`."""
+    """Restore the live file's rows to `moment`, keeping its current schema. Raises `SyncError` or `NotShareable`."""
     with tempfile.TemporaryDirectory(dir=path.absolute().parent, prefix=f".{path.name}-") as folder:
         former_path = Path(folder) / "former"
         try:
@@ -142,7 +142,7 @@ def _complete(
 
 
 def _undo(live: apsw.Connection, schema: Schema) -> None:
-    """The schema stays, and so do a framework's records of the migrations that have led to it."""
+    """Revert the live rows to those of the attached file. The schema and a framework's migration records remain."""
     if read_schema(live) != schema:
         raise SyncError("a program changed the schema during the restore: try again")
     tables = {name: table for name, table in tables_of(live).items() if name not in RECORD_TABLES}
@@ -151,7 +151,7 @@ def _undo(live: apsw.Connection, schema: Schema) -> None:
 
 
 def _history(agreed: BaseCopy, group: Group, moment: Moment) -> Iterator[tuple[int, Received]]:
-    """From here. A device that began with a later snapshot asks for what was before it."""
+    """Yield the entries from the base copy, or from the node if the base copy starts at a snapshot after `moment`."""
     _, first = next(agreed.entries())
     if not _is_after(read_statement(first.statement), moment):
         yield from agreed.entries()

@@ -1,8 +1,8 @@
-"""Rows that one has deleted and another brings back, by a change or a reference.
+"""Tracks rows that one device has deleted and another brings back by changing or referring to them.
 
-Where the number was given again meanwhile the row returns under another, and two people may choose different ones. So
-that it is not there twice, changesets tell such rows from new ones by SQLite's flag for indirect changes, which has no
-effect on applying them. Must not know: files, groups, policies.
+If the row's number has been reused, the row returns under a new one, and two devices may choose different numbers. To
+avoid duplicates, changesets mark such rows with SQLite's flag for indirect changes, which does not affect how they are
+applied.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from anvil.personaldb.format.tables import joined
 from anvil.personaldb.format.values import Row, alone, row_with_key
 
 Place = tuple[str, Row]
-"""A table, and a primary key."""
+"""The identity of a row: its table name and primary key."""
 
 
 def flagged(changeset: bytes, brought_back: Collection[Place]) -> bytes:
-    """The same, but for the flag of these rows."""
+    """Return the changeset with the indirect flag set on the insertions of these rows."""
     if not brought_back:
         return changeset
     found = []
@@ -45,7 +45,7 @@ def inserted_in(changesets: Iterable[bytes]) -> set[Place]:
 
 
 def changed_in(changesets: Iterable[bytes]) -> set[Place]:
-    """Rows that have a number."""
+    """Return the rows with an integer key that the changesets affect."""
     return {place for change in _changes(changesets) if (place := _place(change))}
 
 
@@ -75,7 +75,7 @@ def _changes(changesets: Iterable[bytes]) -> Iterator[Any]:
 
 
 def _place(change: Any) -> Place | None:
-    """None where the key is no number."""
+    """Return the table and key of a changed row, or None if the key is not a single integer."""
     row = row_with_key(change)
     key = tuple(row[place] for place in change.pk_columns)
     return (change.name, key) if len(key) == 1 and isinstance(key[0], int) else None

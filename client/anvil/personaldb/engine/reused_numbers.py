@@ -74,7 +74,10 @@ def _is_another(context: MergeContext, name: str, base: Row, row: Row) -> bool:
 
 
 def _was_last_here(context: MergeContext, name: str, key: Row) -> bool:
-    """A higher row proves an edit, but only if the live file had it all the time."""
+    """Return whether the row may have had the highest number in the live file, so that SQLite could reuse it.
+
+    A higher row proves an edit, but only if the live file had that row all the time.
+    """
     received, brought_back = context.history.received(), context.history.brought_back
     return not any(
         context.live_row(name, one) == context.base_row(name, one)

@@ -21,9 +21,9 @@ from anvil.personaldb.engine.unique_conflicts import UniqueProbe
 from anvil.personaldb.format.values import Row, name_of, selected
 
 _MANY_ROWS: Final = 100
-"""This many equal rows, with no different one among them, suggest a copied file or a repeated import."""
+"""The number of equal rows, with no different one among them, that suggests a copied file or a repeated import."""
 _MAX_GAP: Final = 1000
-"""A new number that is further than this above all others was probably chosen by the program."""
+"""The gap above the preceding row number beyond which a new number was probably chosen by the program."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +105,7 @@ class _Matcher:
         return tuple(values)
 
     def is_equal(self, row: Row, other: Row) -> bool:
-        """Ignore the numbers of the rows, their timestamps and their counters."""
+        """Return whether two rows are equal, ignoring their numbers, timestamps and counters."""
         return all(row[place] == other[place] for place in self._compared)
 
     def _is_new(self, name: str, key: Row) -> bool:

@@ -1,4 +1,4 @@
-"""`SharedFile`: a SQLite file and its group, brought to the same state. Must not know: the command line."""
+"""Synchronizes a SQLite file with its group."""
 
 from __future__ import annotations
 
@@ -48,27 +48,27 @@ from anvil.personaldb.format.sequences import read_sequences
 from anvil.personaldb.format.tables import parts, tagged
 
 _ATTEMPTS: Final = 100
-"""To submit, while others are always quicker."""
+"""The maximum number of attempts to submit changes while other devices keep appending first."""
 _WAIT_SECONDS: Final = 60.0
 LOOK_SECONDS: Final = 2.0
-"""How often a watch looks for changes."""
+"""The interval at which a watch polls for changes."""
 SNAPSHOT_ENTRIES: Final = 1024
 SNAPSHOT_BYTES: Final = 64 << 20
-"""After so many entries or bytes since the last one there is a new snapshot."""
+"""The number of entries or bytes since the last snapshot that triggers a new one."""
 
 MOST_AT_ONCE: Final = 128 << 20
 PART_BYTES: Final = 32 << 20
-"""More changes than `MOST_AT_ONCE` are sent in such parts, one entry each."""
+"""The size of the parts into which a changeset larger than `MOST_AT_ONCE` is split. Each part is one entry."""
 
 
 @dataclass
 class Report:
     received: int = 0
-    """Entries of others."""
+    """The number of entries received from other devices."""
     sent_bytes: int = 0
     index: int = 0
     conflicts: list[Conflict] = field(default_factory=list)
-    """Those that no earlier sync has reported."""
+    """The conflicts that no earlier sync has reported."""
     kept_conflicts: int = 0
     """The length of the file's conflict list."""
     undo_index: int | None = None
@@ -82,7 +82,7 @@ class SharedFile:
         self._group = group
 
     def create(self) -> Report:
-        """Makes the group of the file, and sends what is in it."""
+        """Create a group from the file, and upload its schema and rows."""
         with _alone(self._path):
             if beside(self._path).exists():
                 raise SyncError(f"{self._path} already belongs to a group, because {beside(self._path)} exists")
@@ -98,7 +98,7 @@ class SharedFile:
             return self._sync(Policy.MINE)
 
     def sync(self, policy: Policy = Policy.MINE) -> Report:
-        """Makes the file where there is none."""
+        """Exchange changes with the group. Create the file if it does not exist."""
         with _alone(self._path):
             if not beside(self._path).exists():
                 if self._path.exists():
@@ -110,7 +110,7 @@ class SharedFile:
             return self._sync(policy)
 
     def restore(self, moment: Moment) -> Report:
-        """Changes all rows back to what they were then, for everybody. What was done since stays in the history."""
+        """Restore all rows to their state at `moment`, on every device. Later changes remain in the history."""
         with _alone(self._path):
             before = self._sync(Policy.MINE)
             agreed = BaseCopy(beside(self._path))
@@ -151,7 +151,7 @@ class SharedFile:
         yield from self._batches_after(entries, head.index)
 
     def write_former(self, moment: Moment, path: Path) -> int:
-        """Into a new file. Which entry was the last then."""
+        """Write the state at `moment` to a new file, and return the number of the last entry that it includes."""
         agreed = BaseCopy(beside(self._path))
         try:
             return write_former(path, agreed, self._group, moment)
@@ -180,7 +180,7 @@ class SharedFile:
                 time.sleep(LOOK_SECONDS)
 
     def _version(self) -> tuple[int, ...]:
-        """Another one after each commit: of the file, and of what SQLite keeps beside it."""
+        """Return the modification times and sizes of the file and its write-ahead log, to detect commits."""
         found = []
         for path in (self._path, self._path.with_name(self._path.name + "-wal")):
             with suppress(FileNotFoundError):
@@ -189,7 +189,7 @@ class SharedFile:
         return tuple(found)
 
     def _join(self) -> None:
-        """Begins the agreed copy with the newest snapshot, or with the first schema."""
+        """Create the base copy from the group's newest snapshot, or else from its first schema."""
         start = self._group.head().snapshot or 1
         head, (first, *_) = self._group.entries(start - 1)
         statement, previous = read_statement(first.statement), GENESIS
@@ -236,7 +236,11 @@ class SharedFile:
                 raise
 
     def _check_declarations(self, agreed: BaseCopy) -> None:
-        """Accept the names of any schema of the group, because an interrupted sync may have passed some of them."""
+        """Validate the names in the declarations.
+
+        Names from any schema of the group are accepted, because an interrupted sync may have passed some of those
+        schemas.
+        """
         with closing(open_live(self._path)) as live:
             schemas = [read_schema(live), agreed.schema]
         self._declarations.check_references(schemas[0])
@@ -285,14 +289,14 @@ class SharedFile:
             yield entries
 
     def _check(self, head: Head, entries: Sequence[Received], index: int, previous: str) -> None:
-        """Raises `SyncError` unless they follow, certified."""
+        """Raise `SyncError` unless the entries are validly signed and follow entry `index`."""
         try:
             check_following(head, entries, index, previous)
         except BadEntry as error:
             raise SyncError(f"{self._group.name}: {error}. Nothing was changed") from error
 
     def _send(self, agreed: BaseCopy) -> int | None:
-        """How many bytes of changes; None where the group has moved on meanwhile."""
+        """Send the local changes and return their size in bytes, or None if another device appended an entry first."""
         live = open_live(self._path, agreed.path)
         try:
             found = find_changes(live, agreed)
@@ -331,7 +335,7 @@ class SharedFile:
         return is_known or self._submit(agreed, Kind.SCHEMA, schema.document())
 
     def _restate_schema(self, agreed: BaseCopy) -> bool:
-        """After a schema entry that everybody skips, tell the node which tables the group really has."""
+        """Submit the actual schema again after an inapplicable schema entry, so that the node knows the real tables."""
         if (number := agreed.skipped_entry) is None:
             return True
         try:
@@ -350,8 +354,11 @@ class SharedFile:
         return None if rest is None else len(changes) + rest
 
     def _make_durable(self) -> None:
-        """A program may write without waiting for the drive. What others know must not be missing here after a power
-        failure: it would seem deleted. While nothing of SQLite is open here: closing a file gives up its locks."""
+        """Flush the live file and its write-ahead log to disk before its changes are sent.
+
+        A program may commit without fsync. If a power failure then lost rows that the group already has, they would
+        look deleted. This process must not have the file open in SQLite, because closing a file releases its locks.
+        """
         for path in (self._path.with_name(self._path.name + "-wal"), self._path):
             with suppress(FileNotFoundError):
                 make_durable(path)
@@ -370,7 +377,7 @@ class SharedFile:
         return True
 
     def _make_snapshot_if_due(self, agreed: BaseCopy) -> None:
-        """For new devices. Where somebody was quicker, the next who sends something makes one."""
+        """Submit a snapshot for new devices if one is due. If another entry comes first, the next sender creates it."""
         entries, size = agreed.since_snapshot()
         if entries < SNAPSHOT_ENTRIES and size < SNAPSHOT_BYTES:
             return
@@ -382,7 +389,7 @@ class SharedFile:
 
 @contextmanager
 def _alone(path: Path) -> Iterator[None]:
-    """One sync in a directory at a time."""
+    """Lock the file's directory, so that only one sync runs in it at a time."""
     descriptor = os.open(path.absolute().parent, os.O_RDONLY)
     try:
         until = time.monotonic() + _WAIT_SECONDS

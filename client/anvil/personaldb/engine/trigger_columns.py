@@ -17,7 +17,7 @@ class TriggerColumn(NamedTuple):
     sources: frozenset[str]
     """The tables whose triggers write the column."""
     is_counter: bool
-    """Whether all of them add to it or subtract from it. Otherwise at least one computes an aggregate."""
+    """Whether all triggers add to the column or subtract from it. Otherwise at least one computes an aggregate."""
 
 
 def trigger_columns(schema: Schema) -> Mapping[Name, TriggerColumn]:

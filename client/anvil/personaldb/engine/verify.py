@@ -28,7 +28,7 @@ _NAMED: Final = 10
 
 @dataclass(frozen=True, slots=True)
 class Verified:
-    """If there are faults, the other fields are empty."""
+    """The result of a verification. If there are faults, the other fields are empty."""
 
     entries: int
     keys: tuple[str, ...]
@@ -38,7 +38,7 @@ class Verified:
 
 
 def verify(path: Path) -> Verified:
-    """Raises `SyncError` if the base copy cannot be opened."""
+    """Verify the base copy of a shared file. Raises `SyncError` if it cannot be opened."""
     with closing(BaseCopy(beside(path))) as agreed:
         faults: list[str] = []
         try:

@@ -53,7 +53,7 @@ def renamed_references(old: Schema, lineage: Lineage) -> tuple[tuple[str, str, s
 def apply_or_skip(database: apsw.Connection, old: Schema, migration: Migration) -> Schema | None:
     """Apply an accepted entry like `apply_migration`. Return None, with the file unchanged, if it is inapplicable.
 
-    Earlier releases accepted such entries. Everybody has the same rows at an entry, so everybody skips the same ones.
+    Earlier releases accepted such entries. All devices have the same rows at an entry, so all skip the same ones.
     """
     database.execute("SAVEPOINT migration")
     try:

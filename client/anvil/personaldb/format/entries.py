@@ -1,8 +1,8 @@
-"""What a group agreed on: entries that are signed, and chained by their hashes. Pure; nodes and clients share it.
+"""Defines and verifies the signed, hash-chained entries of a group's history. Both nodes and clients use it.
 
 A statement is one line of JSON, `["anvil-personaldb-1", group, index, previous, kind, payload hash, bytes, author,
-microseconds since 1970, key]`. Its SHA-256 is what the next one calls `previous`, and its bytes are what Ed25519 signs,
-so it is stored and sent word for word. Entry 1 is the schema.
+microseconds since 1970, key]`. Its SHA-256 is the next statement's `previous`, and its bytes are signed with Ed25519,
+so it is stored and sent verbatim. Entry 1 is the schema.
 """
 
 from __future__ import annotations
@@ -20,35 +20,37 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 FORMAT: Final = "anvil-personaldb-1"
 GENESIS: Final = "0" * 64
-"""What the first entry calls `previous`."""
+"""The `previous` hash of the first entry."""
 
 MAX_INLINE_BYTES: Final = 1 << 20
-"""Of a payload in the database. A larger one is an object, as GROUP/changeset-SHA256."""
+"""The maximum size of a payload in the database. A larger one is stored as an object, like GROUP/changeset-SHA256."""
 MAX_PAYLOAD_BYTES: Final = 256 << 20
 
 
 PROJECTION: Final = "projection"
-"""No entry, but a file that is derived from entries."""
+"""The decoder operation that derives a file from entries. It is not a kind of entry."""
 READER: Final = "$reader"
-"""Among the conditions of a projection: the rows that this user may read. Versions that know no readers find no such
-column, and write nothing."""
+"""The projection condition that selects the rows a given user may read.
+
+Releases without this feature treat it as an unknown column, and write nothing.
+"""
 TRIAL: Final = "trial"
-"""Not an entry, but the attempt to apply a schema or a snapshot to a group's rows."""
+"""The decoder operation that tries a schema or a snapshot against a group's rows. It is not a kind of entry."""
 ROWS: Final = "rows"
-"""No entry, but the names of the rows that one changes."""
+"""The decoder operation that lists the names of the rows that a changeset affects. It is not a kind of entry."""
 
 
 class Kind(enum.StrEnum):
     SCHEMA = "schema"
     CHANGESET = "changeset"
     SNAPSHOT = "snapshot"
-    """All rows as they are after the entry before: new devices begin with it. Always an object."""
+    """A copy of all rows as of the previous entry, from which new devices start. It is always stored as an object."""
     RENEWAL = "renewal"
-    """Changes nothing. A new key vouches for what a revoked one has signed."""
+    """An entry without changes, with which a new key vouches for the entries that a revoked key has signed."""
 
 
 class BadEntry(ValueError):
-    """An entry that is not what was agreed. The message names it and says why."""
+    """An entry is malformed or fails verification. The message names the entry and the reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +64,7 @@ class Statement:
     author: str
     time: int
     key: str
-    """Name of the key that signs it."""
+    """The name of the signing key."""
 
     def text(self) -> str:
         fields = [
@@ -82,7 +84,7 @@ def key_name(public_key: bytes) -> str:
 
 @lru_cache(maxsize=2048)  # who catches up reads each several times
 def read_statement(text: str) -> Statement:
-    """Raises `BadEntry`."""
+    """Parse a statement. Raises `BadEntry` if it is malformed or has an unknown format."""
     try:
         name, group, index, previous, kind, payload_hash, size, author, time, key = json.loads(text)
         if name != FORMAT:
@@ -97,7 +99,7 @@ def read_statement(text: str) -> Statement:
 def check_entry(
     text: str, signature: bytes, keys: Mapping[str, bytes], *, group: str, index: int, previous: str
 ) -> Statement:
-    """The statement, if it is the one that follows `previous` and a known key has signed it. Raises `BadEntry`."""
+    """Parse and verify a statement. Raises `BadEntry` unless it follows `previous` and a known key has signed it."""
     try:
         found = read_statement(text)
     except BadEntry as error:
@@ -122,11 +124,11 @@ def is_signed(text: str, signature: bytes, public_key: bytes) -> bool:
 
 
 def object_name(kind: Kind, payload_hash: str) -> str:
-    """Below the group's."""
+    """Return the key of a payload object, relative to the group's prefix."""
     return f"{kind.value}-{payload_hash}"
 
 
 def check_payload(statement: Statement, payload: bytes) -> None:
-    """Raises `BadEntry`."""
+    """Raise `BadEntry` unless the payload matches the hash in the statement."""
     if sha256(payload) != statement.payload_hash:
         raise BadEntry(f"entry {statement.index}: its changes are not those that were agreed")

@@ -4,4 +4,4 @@ from __future__ import annotations
 
 
 class NotShareable(ValueError):
-    """Something that cannot be synced. The message names it and says what to do."""
+    """A file, schema or change cannot be synced. The message names it and explains what to do."""

@@ -24,7 +24,7 @@ from anvil.personaldb.format.virtual_tables import (
 )
 
 SchemaStatement = tuple[str, str, str]
-"""Kind, name and SQL."""
+"""The kind, name and SQL of a schema object."""
 
 VIRTUAL_TABLE: Final = "virtual table"
 SETTINGS: Final = "full-text settings"

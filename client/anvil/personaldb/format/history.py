@@ -1,7 +1,6 @@
-"""The rows of a group, made again from its entries; and files derived from them. Uses SQLite, so a node does it in a
-process with limits only.
+"""Reconstructs the rows of a group from its entries, and derives projection files from them.
 
-Must not know: signatures, where entries come from.
+This module uses SQLite, so a node runs it only in a process with resource limits.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ _RENAMED: Final = "_anvil_renamed"
 
 
 def take_step(database: apsw.Connection, schema: Schema, kind: Kind, payload: bytes) -> Schema:
-    """What an entry changes: rows, or the schema, which is returned. A snapshot is only the first."""
+    """Apply an entry to the database, and return the resulting schema. A snapshot may only be the first entry."""
     if kind is Kind.SNAPSHOT:
         _copy(database, payload)
         schema = read_snapshot_schema(database)
@@ -53,9 +52,9 @@ def replay(entries: Iterable[tuple[Kind, bytes]]) -> tuple[apsw.Connection, Sche
 
 
 def derive(entries: Iterable[tuple[Kind, bytes]], wanted: Mapping[str, Any], readers: Mapping[str, Shared]) -> bytes:
-    """A SQLite file with some tables, columns and rows. `wanted`: as `projections.py` describes it.
+    """Return a SQLite file with the selected tables, columns and rows.
 
-    Raises `NotShareable`.
+    `projections.py` describes the format of `wanted`. Raises `NotShareable` if it does not match the schema.
     """
     database, schema = replay(entries)
     _restore_defined_names(database, schema, wanted)

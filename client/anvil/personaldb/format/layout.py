@@ -43,7 +43,7 @@ class ForeignKey(NamedTuple):
     columns: tuple[str, ...]
     parent: str
     targets: tuple[str, ...]
-    """Empty if the key refers to the parent's primary key."""
+    """The referenced columns. Empty if the key refers to the parent's primary key."""
     on_update: str
     on_delete: str
 
@@ -60,7 +60,7 @@ class TableLayout:
     indexes: tuple[tuple[str, str, str], ...]
     """The schema's statements for the indexes of this table."""
     unique_indexes: tuple[tuple[str, ...], ...]
-    """The columns of the unique ones among them. An expression has the empty name."""
+    """The columns of each unique index. An expression has the empty name."""
     without_rowid: bool
     autoincrement: bool
 

@@ -1,4 +1,4 @@
-"""`Lineage`: which table and column of an earlier schema each table and column of a later one continues."""
+"""Maps the tables and columns of a later schema to those of an earlier schema from which they descend."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class Source(NamedTuple):
 
 
 Lineage = Mapping[str, Source]
-"""The source of each table that is not new. Whatever is nobody's source has been dropped."""
+"""The source of each table that is not new. An earlier table or column that is not a source has been dropped."""
 
 
 def by_name(old: Layout, new: Layout, *, ignore_case: bool = False) -> Lineage:

@@ -1,7 +1,7 @@
-"""`Migration`: the payload of a schema entry.
+"""Reads and writes migrations, which are the payloads of schema entries.
 
-In format 1 it is a schema document, and tables and columns keep their rows by name. In format 2 the document may have
-the additional key "migration", so that renames and row changes are one entry with the schema:
+In format 1 a payload is a schema document, and tables and columns keep their rows by name. In format 2 the document may
+have the additional key "migration", so that renames and row changes are one entry with the schema:
 
     {"tables": {NEW: {"from": OLD, "columns": {NEW: OLD}}}, "fills": [[TABLE, COLUMN, VALUE, IS_CERTAIN]],
      "changes": BASE64}
@@ -30,14 +30,14 @@ class Fill(NamedTuple):
 
     value: int | float | str | bytes
     is_certain: bool
-    """False if only one row shows the value, or if some rows have another."""
+    """Whether the value is certain. False if only one row has it, or if some rows have another."""
 
 
 @dataclass(frozen=True, slots=True)
 class Migration:
     schema: Schema
     lineage: Lineage | None = None
-    """None if the payload is a plain schema document."""
+    """The source of each table and column, or None if the payload is a plain schema document."""
     fills: Mapping[Name, Fill] = field(default_factory=dict)
     changes: bytes = b""
 

@@ -1,4 +1,4 @@
-"""The name of a row in grants, policies and relationships: `GROUP/TABLE/KEY`, like an object below the group. Pure.
+"""Names rows for grants, policies and relationships: `GROUP/TABLE/KEY`, like an object below the group.
 
 The columns of a primary key are joined in the table's order, so `notes/ann/*` matches the rows whose first key column
 is `ann`.
@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 MAX_ROWS: Final = 10_000
-"""The most rows that are authorized individually, in a changeset or for a reader."""
+"""The maximum number of rows that are authorized individually, in a changeset or for a reader."""
 MAX_NAME_BYTES: Final = 1_024
 
 

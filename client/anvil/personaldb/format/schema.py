@@ -1,6 +1,6 @@
-"""The schema that a group shares: read from a file, made in another, and what of it cannot be shared.
+"""Reads a group's schema from a SQLite file, creates it in another, and rejects what cannot be shared.
 
-Uses SQLite, so a node does it in a process with limits only.
+This module uses SQLite, so a node runs it only in a process with resource limits.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from anvil.personaldb.format.values import Row
 FORMAT: Final = 2
 """The newest format of schema documents. One that needs nothing from it is written in format 1."""
 OWN_PREFIX: Final = "_anvil"
-"""Of tables in the file beside the shared one."""
+"""The name prefix of Anvil's internal tables, which are not synced."""
 SNAPSHOT_TABLE: Final = f"{OWN_PREFIX}_schema"
 MAX_SCHEMA_BYTES: Final = 1 << 20
 ROW_NUMBER: Final = "_rowid_"
-"""What SQLite calls the number of a row. It is the key in tables that have no other; VACUUM may give new ones."""
+"""SQLite's name for the rowid. It serves as the key of tables without a primary key, although VACUUM may change it."""
 _MADE_FIRST: Final = ("table", "index", "view", "trigger", full_text.VIRTUAL_TABLE, full_text.SETTINGS)
 _REFUSED: Final = frozenset(
     (apsw.SQLITE_ATTACH, apsw.SQLITE_DETACH, apsw.SQLITE_PRAGMA, apsw.SQLITE_CREATE_VTABLE, apsw.SQLITE_DROP_TABLE)
@@ -36,23 +36,23 @@ _TABLE_STATEMENTS: Final = (
     f"AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '{OWN_PREFIX}*' ORDER BY name"
 )
 _described: Final[dict[tuple[Any, ...], dict[str, Table]]] = {}
-"""The last tables, by the statements that make them: a sync asks for them several times, a replay for each entry."""
+"""The last result of `tables_of`, cached by the tables' SQL. A sync needs it several times, a replay for each entry."""
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
     columns: tuple[str, ...]
-    """In the order of changesets, without generated ones."""
+    """The column names in changeset order, without generated columns."""
     key: tuple[int, ...]
-    """Places of the primary key's columns, in its order."""
+    """The positions of the primary key's columns, in key order."""
     integer_key: bool
-    """Whether SQLite gives new rows their keys: two clients may give the same."""
+    """Whether SQLite assigns the keys of new rows, so that two clients may assign the same key."""
     may_lack_key: bool
-    """Whether SQLite allows rows without a key, as it does for most that are no INTEGER."""
+    """Whether SQLite allows a NULL primary key, as it does for most keys that are not INTEGER."""
     has_generated: bool
-    """Whether it has generated columns besides."""
+    """Whether the table also has generated columns."""
     settles_conflicts: bool
-    """Whether a constraint may say ON CONFLICT: SQLite would then drop rows, or the transaction, without a word."""
+    """Whether a constraint may have an ON CONFLICT clause, which can silently drop rows or end the transaction."""
     compares_loosely: bool
     """Whether SQL may take different values for equal: 1 and 1.0 in a column without affinity, or under a collation."""
 
@@ -72,7 +72,10 @@ class Schema:
     user_version: int
     application_id: int
     references: tuple[tuple[str, str, str], ...] = field(default=(), compare=False)
-    """Declared by users: a table, a column, and the table that it refers to, or "" for none. The file has no copy."""
+    """The user-declared references, as table, column and parent table ("" for none).
+
+    The live file does not store them.
+    """
     former_names: tuple[tuple[str, str, str], ...] = field(default=(), compare=False)
     """A table, a column or "" for the table itself, and a name that it had. The latest renames come first."""
     sequences: tuple[tuple[str, int], ...] = field(default=(), compare=False)
@@ -92,7 +95,7 @@ class Schema:
 
 
 def read_document(data: bytes) -> Schema:
-    """Raises `NotShareable`."""
+    """Parse a JSON schema document. Raises `NotShareable` if it is malformed or has an unknown format."""
     try:
         fields = json.loads(data)
         if fields["format"] not in range(1, FORMAT + 1):
@@ -112,7 +115,7 @@ def read_document(data: bytes) -> Schema:
 
 
 def read_schema(database: apsw.Connection) -> Schema:
-    """That of the main file. Raises `NotShareable`."""
+    """Return the schema of the main file. Raises `NotShareable` if it cannot be shared."""
     found: list[tuple[str, str, str]] = []
     for kind, name, sql in database.execute("SELECT type, name, sql FROM main.sqlite_schema WHERE sql IS NOT NULL"):
         if not name.startswith(("sqlite_", OWN_PREFIX)):
@@ -126,13 +129,13 @@ def read_schema(database: apsw.Connection) -> Schema:
 
 
 def write_snapshot_schema(database: apsw.Connection, schema: Schema) -> None:
-    """A snapshot has the rows of all tables, and no index, view or trigger: these are in here."""
+    """Store the schema document in a snapshot, which otherwise has no record of indexes, views and triggers."""
     database.execute(f"CREATE TABLE {SNAPSHOT_TABLE} (document BLOB)")
     database.execute(f"INSERT INTO {SNAPSHOT_TABLE} VALUES (?)", (schema.document(),))
 
 
 def read_snapshot_schema(database: apsw.Connection) -> Schema:
-    """Raises `NotShareable`."""
+    """Return the schema stored in a snapshot. Raises `NotShareable` if it is missing or malformed."""
     try:
         ((document,),) = list(database.execute(f"SELECT document FROM main.{SNAPSHOT_TABLE}"))
     except (apsw.Error, ValueError) as error:
@@ -141,7 +144,10 @@ def read_snapshot_schema(database: apsw.Connection) -> Schema:
 
 
 def make_schema(database: apsw.Connection, schema: Schema, kinds: tuple[str, ...] = _MADE_FIRST[:4]) -> None:
-    """In an empty file. Full-text tables are created with the indexes. Raises `NotShareable`."""
+    """Create the schema's objects of the given kinds.
+
+    Full-text tables are created with the indexes. Raises `NotShareable` if a statement fails.
+    """
     database.authorizer = _authorize
     try:
         for kind, name, sql in schema.statements:
@@ -162,13 +168,13 @@ def make_schema(database: apsw.Connection, schema: Schema, kinds: tuple[str, ...
 
 
 def set_numbers(database: apsw.Connection, schema: Schema) -> None:
-    """Those by which programs know what is in a file."""
+    """Set the file's `user_version` and `application_id`, by which programs identify its contents."""
     database.execute(f"PRAGMA user_version = {schema.user_version:d}")
     database.execute(f"PRAGMA application_id = {schema.application_id:d}")
 
 
 def tables_of(database: apsw.Connection) -> dict[str, Table]:
-    """Those of the main file that are synced. Raises `NotShareable` where one cannot be."""
+    """Return the synced tables of the main file. Raises `NotShareable` if a table cannot be synced."""
     statements = tuple(database.execute(_TABLE_STATEMENTS))
     if (found := _described.get(statements)) is None:
         found = dict(_tables(database))

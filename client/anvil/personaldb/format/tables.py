@@ -1,7 +1,6 @@
-"""Changes of rows in SQLite files: finding them between two files, and applying them where nothing is in their way.
+"""Computes changesets between two SQLite files, and applies the changes that do not conflict.
 
-Nodes and clients share it. The connection has the live file as `main` and the agreed copy as `agreed`. Must not know:
-groups, conflicts of people.
+Both nodes and clients use this module. The connection has the live file as `main` and the base copy as `agreed`.
 """
 
 from __future__ import annotations
@@ -27,18 +26,18 @@ ROW_ERRORS: Final = (apsw.ConstraintError, apsw.MismatchError, apsw.SQLError, ap
 
 
 class Range(NamedTuple):
-    """Of integer primary keys, both inclusive."""
+    """An inclusive range of integer primary keys."""
 
     first: int
     last: int
 
 
 Touched = Mapping[str, Sequence[Range] | None]
-"""Tables in which alone rows may differ, and ranges of their primary keys, or None for all."""
+"""The tables whose rows may differ, each with the primary key ranges to compare, or None for all rows."""
 
 
 class Change(NamedTuple):
-    """One row of a changeset. What an update leaves as it is is `apsw.no_change`."""
+    """A change to one row in a changeset. Columns that an update does not change are `apsw.no_change`."""
 
     table: str
     operation: str
@@ -58,12 +57,14 @@ class Reference(NamedTuple):
     child: str
     parent: str
     columns: tuple[tuple[str, str], ...]
-    """Those of the child, with those of the parent."""
+    """The pairs of a child column and the parent column that it refers to."""
 
 
 def opened(path: Path, *, agreed: Path | None = None) -> apsw.Connection:
-    """With what a program's own connection would do by itself switched off: triggers and foreign keys have had their
-    effect where a change was made, and it is in the changeset."""
+    """Open a SQLite file with triggers and foreign keys disabled.
+
+    They already took effect on the device that made a change, and their effects are part of the changeset.
+    """
     database = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_URI)
     database.set_busy_timeout(BUSY_MILLISECONDS)
     database.config(apsw.SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
@@ -74,7 +75,7 @@ def opened(path: Path, *, agreed: Path | None = None) -> apsw.Connection:
 
 
 def compare_with(database: apsw.Connection, agreed: Path) -> None:
-    """For `difference`."""
+    """Attach the base copy and the scratch databases that `difference` needs."""
     attach(database, "agreed", agreed)
     attach_scratch(database)
 
@@ -88,7 +89,10 @@ def attach_scratch(database: apsw.Connection) -> None:
 
 
 def difference(database: apsw.Connection, tables: Tables, touched: Touched | None = None) -> bytes:
-    """What has made the live file of the agreed one; empty where they are equal. `touched`: None for all tables."""
+    """Return the changeset that turns the base copy into the live file, which is empty if they are equal.
+
+    `touched` limits the comparison. If it is None, all tables are compared.
+    """
     whole, found = [], []
     for name, table in tables.items():
         ranges = None if touched is None else touched.get(name, ())
@@ -102,7 +106,7 @@ def difference(database: apsw.Connection, tables: Tables, touched: Touched | Non
 
 
 def joined(changesets: Sequence[bytes]) -> bytes:
-    """One that does what these do after each other."""
+    """Combine consecutive changesets into one with the same effect."""
     if len(changesets) < 2:
         return b"".join(changesets)
     builder = apsw.ChangesetBuilder()  # type: ignore[no-untyped-call]
@@ -137,20 +141,22 @@ def _difference_of_rows(database: apsw.Connection, name: str, table: Table, rang
 
 @dataclass(frozen=True, slots=True)
 class Scratch:
-    """Rows of a table that differ, in tables of their own: SQLite finds changes in whole tables only, and none in those
-    with generated columns."""
+    """Temporary tables that hold the differing rows of one table.
+
+    SQLite can only compare whole tables, and cannot compare tables with generated columns.
+    """
 
     database: apsw.Connection
     name: str
     columns: str
     same: str
-    """Whether the row `o` is as the row `r`."""
+    """The SQL condition that the rows `o` and `r` are identical."""
     same_key: str
     values: tuple[str, ...]
     """The quoted names of the columns outside the primary key."""
 
     def differing(self, copy: str, file: str, other: str) -> str:
-        """Adds the rows `r` of `file` that are not so in `other`. Conditions may follow."""
+        """Return SQL that copies the rows `r` of `file` that differ in `other`. The caller may append conditions."""
         name = name_of(self.name)
         return (
             f"INSERT OR IGNORE INTO {copy}.{name} SELECT {self.columns} FROM {file}.{name} r "
@@ -158,7 +164,10 @@ class Scratch:
         )
 
     def difference(self) -> bytes:
-        """Record the statements that turn the old rows into the new ones. `Session.diff` takes 1 for 1.0."""
+        """Return the changeset from the old rows to the new ones.
+
+        It is recorded from statements, because `Session.diff` treats 1 and 1.0 as equal.
+        """
         old, new = (f"{copy}.{name_of(self.name)}" for copy in ("scratch_old", "scratch_new"))
         session = apsw.Session(self.database, "scratch_old")
         try:
@@ -176,7 +185,7 @@ class Scratch:
 
 
 def scratch(database: apsw.Connection, name: str, table: Table) -> Scratch:
-    """Once for a table and a connection: its rows go with that."""
+    """Create the scratch tables for a table. Call it once per table and connection; they last until it closes."""
     columns = ", ".join(map(name_of, table.columns))
     key = [name_of(table.columns[place]) for place in table.key]
     same_key = " AND ".join(f"o.{column} = r.{column} COLLATE BINARY" for column in key)
@@ -189,7 +198,10 @@ def scratch(database: apsw.Connection, name: str, table: Table) -> Scratch:
 
 
 def parts(changeset: bytes, most: int) -> Iterator[bytes]:
-    """Changesets of about `most` bytes that do the same after each other, but for rows that are in each other's way."""
+    """Split a changeset into parts of about `most` bytes.
+
+    Applied in order they have the same effect, except for rows that block each other through a constraint.
+    """
     builder, size = apsw.ChangesetBuilder(), 0  # type: ignore[no-untyped-call]
     for change in apsw.Changeset.iter(changeset):
         builder.add_change(change)
@@ -214,7 +226,7 @@ def changes_in(changeset: bytes) -> list[Change]:
 
 
 def apply(database: apsw.Connection, tables: Tables, changeset: bytes) -> list[Change]:
-    """To the main file. What does not fit is left out and returned."""
+    """Apply a changeset to the main file. Skip the changes that conflict, and return them."""
     left_out: list[Change] = []
 
     def leave_out(_reason: int, change: Any) -> int:
@@ -237,8 +249,10 @@ def _settling(tables: Tables) -> set[str]:
 
 
 def _apply_each(database: apsw.Connection, tables: Tables, changes: list[Change]) -> list[Change]:
-    """As SQLite applies them, but by statements that overrule ON CONFLICT. That has had its effect where a change was
-    made; here it would remove somebody else's row."""
+    """Apply changes one by one, with statements that override ON CONFLICT, and return those that conflict.
+
+    The clause already took effect on the device that made the change. Here it would remove another device's row.
+    """
     left_out: list[Change] = []
     while True:
         in_the_way = []
@@ -263,7 +277,7 @@ def _is_as_it_was(row: Row | None, old: Row | None) -> bool:
 
 
 def fits(database: apsw.Connection, tables: Tables, changeset: bytes) -> bool:
-    """Applies it to the main file where every row is as it was when the change was made; else nothing."""
+    """Apply a changeset to the main file only if none of its changes conflicts. Return whether it was applied."""
     if _settling(tables):
         database.execute("SAVEPOINT fitting")
         if left_out := apply(database, tables, changeset):
@@ -299,7 +313,7 @@ def apply_agreed(database: apsw.Connection, tables: Tables, changeset: bytes) ->
 
 
 def merged(row: Row, new: Row | None) -> Row:
-    """With the new values of an update."""
+    """Return the row with the new values of an update applied."""
     assert new is not None, "updates have new values"
     return tuple(old if value is apsw.no_change else value for old, value in zip(row, new, strict=True))
 
@@ -314,7 +328,7 @@ def delete_row(database: apsw.Connection, name: str, table: Table, key: Row) -> 
 
 
 def put_row(database: apsw.Connection, name: str, table: Table, row: Row) -> bool:
-    """In place of one with its key. False where a constraint forbids it: then nothing has changed."""
+    """Insert a row, or replace the one with its key. Return False, with no change, if a constraint rejects it."""
     columns, marks = ", ".join(map(name_of, table.columns)), ", ".join(map(mark, row))
     changed = [column for place, column in enumerate(table.columns) if place not in table.key]
     key = ", ".join(name_of(table.columns[place]) for place in table.key)
@@ -329,7 +343,7 @@ def put_row(database: apsw.Connection, name: str, table: Table, row: Row) -> boo
 
 
 def references(database: apsw.Connection, tables: Tables) -> list[Reference]:
-    """All foreign keys to tables that there are."""
+    """Return all foreign keys whose parent table exists."""
     names = {name.lower(): name for name in tables}
     found: dict[tuple[str, int], list[tuple[str, str]]] = {}
     parents: dict[tuple[str, int], str] = {}
@@ -362,10 +376,10 @@ def in_transaction(database: apsw.Connection, work: Callable[[], Result]) -> Res
 
 
 def keyed(table: Table, key: Row) -> str:
-    """The condition for the row with this key."""
+    """Return the SQL condition that selects the row with this key."""
     return equal((table.columns[place] for place in table.key), key)
 
 
 def _copied(change: Any) -> Change:
-    """Of an object that is gone after its turn."""
+    """Copy an `apsw.TableChange`, which is valid only during its iteration step or callback."""
     return Change(change.name, change.op, *rows_of(change))

@@ -121,7 +121,11 @@ def copied_columns(table: VirtualTable, trigger_sql: str) -> Iterator[CopiedColu
 
 
 def _module_and_arguments(name: str, sql: str) -> tuple[str, list[list[str]]]:
-    """Also make sure that `sql` is one statement and creates the table `name`, since it may come from others."""
+    """Return the module and the arguments of a CREATE VIRTUAL TABLE statement.
+
+    Raises `NotShareable` unless `sql` is one statement that creates the table `name`, since it may come from another
+    device.
+    """
     tokens = tokenize(sql)
     if is_virtual(sql) and len(tokens) > 5 and unquoted(tokens[3]) == name and tokens[4].lower() == "using":
         arguments, end = split_list(tokens, 7, ends=(")",))
