@@ -1,4 +1,4 @@
-"""SQLite files that people share (PersonalDB): how far each is, who changes it, and whether its chain is whole."""
+"""Console pages for PersonalDB groups (shared SQLite files): their history, authors and hash chain integrity."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from dataplane.metadata.models import PersonalDbEntryRow, PersonalDbGroupRow, Pe
 
 SHOWN_ENTRIES = 20
 CHECKED_ENTRIES = 500
-"""The newest; more would keep the page waiting."""
+"""The number of most recent entries that the page verifies. More would make it slow."""
 
 
 @admin.register(PersonalDbGroupRow)
@@ -70,7 +70,7 @@ class PersonalDbGroupAdmin(ConsoleAdmin):
 
 
 def _entries(group: PersonalDbGroupRow, count: int) -> list[Statement]:
-    """The newest first, but for those that cannot be read."""
+    """Return the statements of the last `count` entries, newest first. Unreadable ones are skipped."""
     rows = PersonalDbEntryRow.objects.filter(group_id=group.pk).order_by("-index").values_list("statement", flat=True)
     found = []
     for text in rows[:count]:
@@ -80,7 +80,7 @@ def _entries(group: PersonalDbGroupRow, count: int) -> list[Statement]:
 
 
 def _check(group: PersonalDbGroupRow, first: int) -> None:
-    """From this entry to the head. Raises `BadEntry`."""
+    """Verify the entries from `first` to the head. Raises `BadEntry` if one is missing or invalid."""
     keys = {name: bytes(key) for name, key in PersonalDbKeyRow.objects.values_list("name", "public_key")}
     digest = Func("payload", template="encode(sha256(%(expressions)s), 'hex')", output_field=CharField())
     rows = PersonalDbEntryRow.objects.filter(group_id=group.pk, index__range=(first - 1, group.head_index))

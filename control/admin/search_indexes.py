@@ -31,7 +31,7 @@ from dataplane.metadata.models import (
 INDEXES: Final = "control_indexes"
 PAGE_LENGTH: Final = 50
 MOST_COUNTED: Final = 100_000
-"""Of the entries of an index: to count a million takes a second."""
+"""The maximum number of entries that are counted per index. Counting a million takes a second."""
 
 
 class TextLine(NamedTuple):
@@ -54,7 +54,7 @@ class VectorLine(NamedTuple):
 
 
 def index_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
-    """The page below the pages of `admin`."""
+    """Return the URL patterns of the index page, to be included in those of `admin`."""
     return [path("indexes/", admin.admin_site.admin_view(IndexesView.as_view(admin=admin)), name=INDEXES)]
 
 
@@ -100,7 +100,7 @@ def _text_line(row: TextIndexRow, bucket: Bucket) -> TextLine:
 
 
 def documents_built(bucket: Bucket) -> str:
-    """How many documents the index has that is being made for the bucket."""
+    """Return the formatted document count of the bucket's index build, or "" if none is in progress."""
     row = TextIndexRow.objects.filter(bucket_id=bucket.pk, building__isnull=False).first()
     if row is None or row.building == row.active:
         return ""
@@ -135,14 +135,14 @@ def _count(entries: QuerySet[Any]) -> str:
 
 
 def _bytes_of(model: type[IndexDocumentRow | IndexPassageRow | VectorItemRow]) -> int:
-    """With its indexes, of all buckets."""
+    """Return the size of the model's table and its database indexes in bytes, for all buckets together."""
     with connections[router.db_for_read(model)].cursor() as cursor:
         cursor.execute("SELECT pg_total_relation_size(%s::regclass)", [model._meta.db_table])
         return int(cursor.fetchone()[0])
 
 
 def _lag_seconds(bucket_ids: list[int]) -> int:
-    """Since when the oldest change of these buckets waits that the text indexes do not have."""
+    """Return the age in seconds of the oldest change in these buckets that has not been indexed yet."""
     place = JournalCursorRow.objects.filter(name=READER).first()
     if place is None or place.position_created is None:
         return 0

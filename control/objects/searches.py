@@ -1,4 +1,4 @@
-"""Searches of a bucket and its text index, by S3 requests of `BucketObjects`: the gateway decides who may find what."""
+"""Searches a bucket and manages its text index through S3 requests, so that the gateway enforces permissions."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ class Hit:
     modified: datetime
     snippet: Sequence[Part]
     labels: Mapping[str, str]
-    """Its tags and metadata."""
+    """The object's tags and metadata."""
     partial: str
-    """If only part of the object's text is indexed: what is missing."""
+    """A description of what is missing, if only part of the object's text is indexed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,12 +35,12 @@ class Found:
     hits: Sequence[Hit] = ()
     next_token: str = ""
     is_incomplete: bool = False
-    """Not all objects were compared."""
+    """Whether the search stopped before it had examined all objects."""
     any_word: bool = False
-    """One of the words was enough."""
+    """Whether the search matched any of the words instead of all."""
     names_only: bool = False
     notices: Mapping[str, str] = field(default_factory=dict)
-    """Messages by their codes."""
+    """The messages of the search's notices, by code."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,9 +49,9 @@ class IndexState:
     is_building: bool
     prefix: str
     suffix: str
-    """It holds objects whose keys begin and end so."""
+    """The prefix and the suffix of the keys that the index covers."""
     failed: Mapping[str, str]
-    """Some of those without words, and why."""
+    """The first objects whose text could not be indexed, as reasons by key."""
     fields_only: bool
     more_failed: bool
 
@@ -59,7 +59,7 @@ class IndexState:
 def search(
     objects: BucketObjects, typed: TypedSearch, *, prefix: str, token: str, limit: int, any_word: bool = False
 ) -> Found | None:
-    """Return None while the text index is unavailable. Raises `StoreRefusal`."""
+    """Return one page of hits, or None while the text index is unavailable. Raises `StoreRefusal`."""
     any_word = any_word or len(typed.text.split()) > MAX_TERMS
     asked = {**typed.document(), "any_word": any_word, "names_while_building": True, "limit": limit, "token": token}
     query = [("search", ""), *([("prefix", prefix)] if prefix else [])]
@@ -81,7 +81,7 @@ def search(
 
 
 def index_of(objects: BucketObjects) -> IndexState | None:
-    """Raises `StoreRefusal`."""
+    """Return the state of the bucket's text index, or None if it has none. Raises `StoreRefusal`."""
     try:
         found = json.loads(objects.ask("GET", query=_INDEX).body)
     except StoreRefusal as refusal:
@@ -101,7 +101,7 @@ def index_of(objects: BucketObjects) -> IndexState | None:
 
 
 def make_index(objects: BucketObjects, language: str) -> None:
-    """Of the whole bucket; one that is there is built again."""
+    """Create a text index for the whole bucket, or rebuild the existing one."""
     objects.ask("PUT", query=_INDEX, body=json.dumps({"language": language}).encode())
 
 

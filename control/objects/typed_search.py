@@ -1,8 +1,8 @@
-"""What people type into the console's search box, as a query of the store. Pure.
+"""Parses the input of the console's search box into a search query.
 
-late invoice -draft "past due" pay*      words of the text, as `dataplane/indexes/query_tree.py` has them
-team:blue pages>10 -team:red             tags and metadata, and what is known of every object
-size>1mb modified:2026-01 *.pdf          sizes with units, whole days, months and years, endings of names
+late invoice -draft "past due" pay*      words of the text, in the syntax of `dataplane/indexes/query_tree.py`
+team:blue pages>10 -team:red             tags, metadata and built-in object fields
+size>1mb modified:2026-01 *.pdf          sizes with units, whole days, months and years, key suffixes
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class TypedSearch:
     conditions: list[dict[str, Any]] = field(default_factory=list)
 
     def document(self) -> dict[str, Any]:
-        """As `POST /BUCKET?search` takes it."""
+        """Return the query as the JSON body of `POST /BUCKET?search`."""
         return {
             "text": self.text,
             "suffix": self.suffix,
@@ -46,7 +46,7 @@ class TypedSearch:
 
 
 def read_typed(typed: str) -> TypedSearch:
-    """Raises `InvalidArgument`."""
+    """Parse the text of the search box. Raises `InvalidArgument` for an invalid size or more than one suffix."""
     words: list[str] = []
     endings: list[str] = []
     conditions: list[dict[str, Any]] = []
@@ -63,7 +63,7 @@ def read_typed(typed: str) -> TypedSearch:
 
 
 def pieces(typed: str) -> Iterator[str]:
-    """Words, phrases in quotes, and conditions."""
+    """Split the input into words, quoted phrases and conditions."""
     yield from (found[0] for found in _PIECE.finditer(typed.translate(QUOTES)))
 
 

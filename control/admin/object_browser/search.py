@@ -1,4 +1,4 @@
-"""Searching a bucket from the object browser: by words, tags, metadata, size and time, below the folder one is in."""
+"""The object browser's search page, which searches the current folder by words, tags, metadata, size and time."""
 
 from __future__ import annotations
 
@@ -22,19 +22,19 @@ from dataplane.errors import InvalidArgument
 from dataplane.indexes.languages import DEFAULT_LANGUAGE, LANGUAGES
 
 HITS: Final = 25
-"""On a page."""
+"""The number of hits per page."""
 ANY: Final = "any"
-"""Parameter of pages: one of the words is enough."""
+"""The query parameter that makes a search match any of its words instead of all."""
 LABELS: Final = 6
-"""Tags and metadata that are shown of a hit."""
+"""The maximum number of tags and metadata entries shown for a hit."""
 OWN_NOTICES: Final = frozenset(("no-index", "fields-only", "building", "outside-index"))
-"""The page explains these notices in its own words, because their messages refer to commands."""
+"""The notices that the page explains in its own words, because their messages refer to commands."""
 
 
 class HitRow(NamedTuple):
     name: str
     folder: str
-    """Below the one that was searched."""
+    """The hit's folder, relative to the folder that was searched."""
     url: str
     hit: Hit
     labels: list[tuple[str, str]]
@@ -80,8 +80,10 @@ class SearchView(BucketView):
         return self.render(request, "control/admin/objects_search.html", context)
 
     def _search(self, typed: str, prefix: str, token: str, *, any_word: bool) -> tuple[TypedSearch, Found | None, str]:
-        """What was asked for, what was found, and what is wrong with the question. Where nothing has all words, as of a
-        question in a whole sentence, what has some of them."""
+        """Run a search, and return the parsed query, the result and an error message if the query is invalid.
+
+        If no object has all the words, which is common for a whole sentence, search again for any of them.
+        """
         wanted = TypedSearch()
         try:
             wanted = read_typed(typed)
@@ -105,7 +107,7 @@ class SearchView(BucketView):
 
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:
-        """Makes the text index of the bucket."""
+        """Create the text index of the bucket."""
         if not may_write(request):
             raise PermissionDenied
         try:

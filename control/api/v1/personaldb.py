@@ -1,4 +1,4 @@
-"""The keys that certify the entries of PersonalDB groups."""
+"""REST endpoints for the keys that sign the entries of PersonalDB groups."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class PersonalDbKeySerializer(serializers.ModelSerializer[PersonalDbKeyRow]):
 
 
 class PersonalDbKeysView(APIView):
-    """Of the node's region. Everybody may read them: so anybody can check what a group agreed on."""
+    """The PersonalDB public keys of the node's region. Anyone may read them to verify a group's history."""
 
     def get_permissions(self) -> Any:
         return [AllowAny()] if self.request.method in ("GET", "HEAD") else super().get_permissions()
@@ -48,7 +48,7 @@ class PersonalDbKeysView(APIView):
 
     @extend_schema(request=None, responses={201: PersonalDbKeySerializer}, operation_id="personaldb_keys_rotate")
     def post(self, request: Request) -> Response:
-        """Makes a new key, which signs from now on."""
+        """Create a new key, which signs all entries from now on."""
         row = personaldb_keys.rotate(key_ring=installed().key_ring, origin=origin_of(request))
         return Response(PersonalDbKeySerializer(row).data, status=201)
 
@@ -56,6 +56,6 @@ class PersonalDbKeysView(APIView):
 class PersonalDbKeyRevocationView(APIView):
     @extend_schema(request=None, responses=PersonalDbKeySerializer, operation_id="personaldb_keys_revoke")
     def post(self, request: Request, name: str) -> Response:
-        """Revokes a stolen key: a new one signs instead, and vouches for what this one has signed."""
+        """Revoke a compromised key. Another key takes over and vouches for the entries that this one has signed."""
         row = personaldb_keys.revoke(name, key_ring=installed().key_ring, origin=origin_of(request))
         return Response(PersonalDbKeySerializer(row).data)

@@ -1,4 +1,4 @@
-"""Searching the objects of a bucket, as one of the identities of its tenant: the answer is the S3 gateway's."""
+"""The REST endpoint for searching a bucket. It queries the S3 gateway as one of the tenant's identities."""
 
 from __future__ import annotations
 
@@ -100,8 +100,11 @@ class SearchAnswerSerializer(serializers.Serializer[Any]):
 
 
 class SearchView(APIView):
-    """Objects of a bucket by key, size, time, content type, tags and metadata, in the order of their keys; or documents
-    by their words, the best first."""
+    """Search the objects of a bucket.
+
+    Searches by key, size, time, content type, tags and metadata return hits in key order. Full-text searches return the
+    best matches first.
+    """
 
     permission_classes = (OfWholeDeployment,)  # it reads, though by POST
 

@@ -1,4 +1,4 @@
-"""Keys that certify PersonalDB entries: a new one signs from now on; a revoked one signs nothing any more."""
+"""Rotates and revokes the keys that sign PersonalDB entries."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from dataplane.personaldb.signing import new_key
 
 
 def rotate(*, key_ring: KeyRing, origin: Origin) -> PersonalDbKeyRow:
-    """What older keys signed stays valid."""
+    """Create a new signing key. Entries signed by older keys remain valid."""
     new = new_key(key_ring)
     with transaction.atomic():
         row = PersonalDbKeyRow.objects.create(
@@ -26,7 +26,7 @@ def rotate(*, key_ring: KeyRing, origin: Origin) -> PersonalDbKeyRow:
 
 
 def revoke(name: str, *, key_ring: KeyRing, origin: Origin) -> PersonalDbKeyRow:
-    """For one that was stolen. Another one signs within seconds, and vouches for what this one has signed."""
+    """Revoke a compromised key. Another key takes over within seconds, and vouches for what this one has signed."""
     with transaction.atomic(), transaction.atomic(using="regional"):
         row = PersonalDbKeyRow.objects.select_for_update().filter(name=name).first()
         if row is None:
