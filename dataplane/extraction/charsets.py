@@ -1,4 +1,4 @@
-"""Tells text from binary data, and decodes text in its own character encoding."""
+"""Distinguishes text from binary data, and decodes text in its own character encoding."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _BYTE_ORDER_MARKS: Final = (
 _HEAD_BYTES: Final = 4 << 10
 _SAMPLE_BYTES: Final = 32 << 10
 _WESTERN_PREFERENCE: Final = 1.25
-"""Windows-1252 is the most common legacy encoding, so it wins a close decision."""
+"""The confidence factor that lets Windows-1252, the most common legacy encoding, win a close decision."""
 _CONTROLS: Final = bytes([*range(7), *range(14, 26), *range(28, 32)])
 """Control characters other than white space and those that terminals and DOS leave in text."""
 _PARAMETER: Final = re.compile(r"""charset\s*=\s*["']?([\w.:-]{1,40})""", re.IGNORECASE | re.ASCII)
@@ -32,7 +32,7 @@ _CHARACTER_SETS: Final = frozenset(
     for name in (*aliases.aliases.values(), "koi8_u", "cp874")
     if not name.endswith(("_codec", "rot_13", "mbcs", "ascii"))
 )
-"""Python also has codecs that are no character sets, such as zlib, which a label must not select."""
+"""The codecs that a charset label may select. Python also has codecs that are not character sets, such as zlib."""
 _INTENDED: Final = {
     "latin_1": "cp1252",
     "iso8859_9": "cp1254",
@@ -59,7 +59,7 @@ def is_utf_8(data: bytes, *, whole: bool) -> bool:
 
 
 def is_text(head: bytes, content_type: str, *, expected: bool) -> bool:
-    """Judge the beginning of a file. More control characters are tolerated if text is `expected`."""
+    """Return whether a file's first bytes look like text. More control characters are tolerated if it is `expected`."""
     controls = len(head) - len(head.translate(None, _CONTROLS))
     if controls * 100 <= len(head) or _unicode_encoding(head, content_type):
         return True

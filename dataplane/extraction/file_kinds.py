@@ -12,7 +12,7 @@ from dataplane.extraction.results import NoText
 from dataplane.indexes.texts import Reason
 
 HEAD_BYTES: Final = 8 << 10
-"""The kind of a file is decided from this many bytes."""
+"""The number of leading bytes from which the kind of a file is determined."""
 
 
 class FileKind(enum.Enum):
@@ -36,7 +36,7 @@ _SIGNATURES: Final[Mapping[FileKind, re.Pattern[bytes]]] = {
     ),
 }
 _PDF_OFFSET_BYTES: Final = 1024
-"""PDF viewers accept this much other data before the signature."""
+"""The amount of other data that PDF viewers accept before the signature."""
 _PACKAGE_PART: Final = re.compile(rb"\[Content_Types\]\.xml|mimetypeapplication/|_rels/|docProps/")
 _ARCHIVE: Final = re.compile(
     rb"PK\x03\x04|\x1f\x8b\x08|BZh\d1AY|\xfd7zXZ|7z\xbc\xaf|Rar!\x1a|\x28\xb5\x2f\xfd|.{257}ustar *\0", re.DOTALL
@@ -53,7 +53,7 @@ _PICTURE_EXTENSIONS: Final = re.compile(r"jpe?g|png|gif|tiff?|webp|bmp|heic|avif
 
 
 class Label(NamedTuple):
-    """What the uploader said about a file."""
+    """The name and content type with which a file was uploaded."""
 
     name: str = ""
     content_type: str = ""

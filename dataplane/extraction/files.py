@@ -1,4 +1,4 @@
-"""Has each file read in a process of its own, where a crash, a leak or an endless loop cannot harm the node."""
+"""Extracts each file's text in a separate process, so that a crash, a leak or an endless loop cannot harm the node."""
 
 from __future__ import annotations
 
@@ -18,15 +18,15 @@ from dataplane.indexes.texts import MAX_TEXT_BYTES, Reason
 
 MAX_FILE_BYTES: Final = 64 << 20
 MAX_NESTING: Final = 5
-"""Attachments within attachments are read to this depth."""
+"""The maximum depth to which nested attachments are read."""
 HAS_LIBRARIES: Final = all(find_spec(name) is not None for name in ("kreuzberg", "olefile", "PIL", "pypdfium2"))
 """Whether the extra `extract` is installed."""
 _PICTURE_BYTES: Final = 1 << 20
 _TRAILING_METADATA: Final = (b"II", b"MM", b"RIFF")
-"""TIFF and WebP may store their metadata after the pixels."""
+"""The signatures of TIFF and WebP, which may store their metadata after the pixels."""
 _ANSWER_BYTES: Final = MAX_TEXT_BYTES + (16 << 10)
 _DECODED_AT_ONCE: Final = 256 << 10
-"""Decoding holds the interpreter lock, so the event loop can run only between two chunks."""
+"""The number of bytes decoded per chunk. Decoding holds the GIL, so the event loop can run only between chunks."""
 _TEXTUAL: Final = (FileKind.TEXT, FileKind.EMAIL)
 
 ReadingLimits = Limits
@@ -35,7 +35,10 @@ ReadPrefix: TypeAlias = Callable[[int], AsyncGenerator[bytes | memoryview, None]
 
 
 class FileTexts:
-    """No process is started before the first file. The instance need not be closed before the node exits."""
+    """A text extractor that runs one child process per file.
+
+    No process is started before the first file. The instance need not be closed before the node exits.
+    """
 
     def __init__(self, limits: ReadingLimits | None = None) -> None:
         self._limits = limits or ReadingLimits()

@@ -7,16 +7,16 @@ from itertools import pairwise
 from typing import Final
 
 LINE_END_HYPHEN: Final = "\ufffe"
-"""PDFium puts this character in place of a hyphen and the line break after it."""
+"""The character that PDFium puts in place of a hyphen and the line break after it."""
 _DIVIDED: Final = re.compile(rf"\b\w++(?:{LINE_END_HYPHEN}\w++)+")
 _UNMARKED: Final = re.compile(r"(?<=[^\W\d])[-\u2010] ?\n(?=[^\W\d])")
 _COMPOUND: Final = re.compile(r"\w++(?:-\w++)*")
 
 
 class Dehyphenator:
-    """Tells "in-voice" from "well-known" by the spellings that the document has used so far.
+    """Rejoins divided words. It distinguishes "in-voice" from "well-known" by the document's spellings so far.
 
-    Where those do not settle it, the less likely spelling is added to `alternatives`, so that both can be indexed.
+    If those are inconclusive, the less likely spelling is added to `alternatives`, so that both can be indexed.
     """
 
     def __init__(self) -> None:

@@ -14,7 +14,7 @@ from dataplane.forks.answers import serve
 from dataplane.forks.forking import fork_for_each
 
 _READING_SHARE: Final = 0.85
-"""Reading stops after this share of the CPU limit, so that the text so far is sent before the process is killed."""
+"""The share of the CPU limit after which reading stops, so that partial text is sent before the process is killed."""
 
 
 def _answer(task: dict[str, Any], data: bytes) -> bytes:

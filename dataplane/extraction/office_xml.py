@@ -34,11 +34,11 @@ _CHARACTERS: Final = {
     "noBreakHyphen": "-",
 }
 _IGNORED: Final = frozenset(("Fallback", "moveFrom", "tracked-changes", "binary-data", "note-citation"))
-"""These elements hold duplicates, deleted text, pictures and footnote numbers."""
+"""The elements that are skipped, because they hold duplicates, deleted text, pictures or footnote numbers."""
 _ASIDES: Final = frozenset(("annotation", "frame", "creator", "date", "title", "desc", "rt", "ruby-text"))
-"""These elements are anchored within a paragraph but are not part of its sentences."""
+"""The elements that are anchored within a paragraph but are not part of its sentences."""
 _OFFICE_TEXT: Final = frozenset(("t", "text", "v"))
-"""In Office, the content of other elements is field codes, deleted text or layout."""
+"""The elements that hold text in Office files. The others contain field codes, deleted text or layout."""
 
 
 def read_xml_parts(package: ZipFile) -> Pieces:

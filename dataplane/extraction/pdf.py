@@ -17,7 +17,7 @@ from dataplane.extraction.results import Gap, Pieces, damaged, encrypted
 from dataplane.indexes.texts import Reason
 
 _BOOK_PAGES: Final = 20
-"""In a document of this length, a first page without text is a cover picture and not a scan."""
+"""The page count from which a first page without text is treated as a cover picture instead of a scan."""
 _OCR_ADVICE: Final = "run text recognition (OCR) on it and upload it again"
 
 

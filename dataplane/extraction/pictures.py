@@ -28,7 +28,7 @@ def read_picture(data: bytes) -> Pieces:
 
 
 def _recode(text: str) -> str:
-    """Pillow decodes EXIF as Latin-1, but most programs write UTF-8."""
+    """Reinterpret an EXIF string as UTF-8 if possible. Pillow decodes it as Latin-1, but most programs write UTF-8."""
     try:
         return text.encode("latin-1").decode()
     except UnicodeError:

@@ -24,9 +24,9 @@ _JSON_START: Final = re.compile(r'[\s\[]*+\{\s*+"[^"]*+"\s*+:')
 _JSON_TOKEN: Final = re.compile(r'"((?:[^"\\\n]++|\\.)*+)"?|[^\s"{}\[\],:]++')
 _JSON_ESCAPES: Final = re.compile(r'(?:\\u[0-9a-fA-F]{4}|\\["\\/bfnrt])+')
 _TERMINAL_ESCAPE: Final = re.compile(r"\x1b\[[0-9;:?]*+[A-Za-z]")
-"""The colour codes in logs end in a letter, which would become part of the next word."""
+"""Matches terminal colour codes. They end in a letter, which would otherwise become part of the next word."""
 _BASE64_PICTURE: Final = re.compile(r"(?:iVBORw0KGgo|/9j/4)[\w+/=\\]*+")
-"""Notebooks store their PNG and JPEG plots in JSON strings."""
+"""Matches PNG and JPEG pictures in base64, which notebooks store in JSON strings."""
 
 
 def read_text(data: bytes, label: Label, *, whole: bool = True) -> Pieces:
