@@ -1,1 +1,1 @@
-"""Processes for one task each, with bounds: what they do with clients' data cannot take the node along."""
+"""Runs tasks on client data in single-use processes with resource limits, so that they cannot crash the node."""

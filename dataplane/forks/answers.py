@@ -1,7 +1,4 @@
-"""Tasks of a `Nursery` that get some bytes and answer with others: both sides.
-
-Must not know: what is asked.
-"""
+"""Implements both sides of the protocol for `Nursery` tasks that receive bytes and return bytes."""
 
 from __future__ import annotations
 
@@ -17,12 +14,12 @@ from dataplane.forks.forking import keep_within
 from dataplane.forks.nursery import Nursery
 
 WALL_SECONDS: Final = 300
-"""For a library that waits for nothing; the machine may be busy."""
+"""The wall-clock limit of a task, in case a library hangs. It is generous because the machine may be busy."""
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Of each task."""
+    """The memory and CPU limits of one task."""
 
     memory_bytes: int = 1 << 30
     cpu_seconds: int = 20
@@ -40,9 +37,10 @@ async def ask(
     limits: Limits,
     most: int,
 ) -> bytes:
-    """Empty where the process broke its limits, crashed or answered with more than `most` bytes.
+    """Run a task in a forked process, and return its response.
 
-    `pieces` have `size` bytes. Raises whatever they raise.
+    The response is empty if the process exceeded its limits, crashed or sent more than `most` bytes. `pieces` must
+    yield `size` bytes of input, and its exceptions propagate.
     """
     reader, writer = await nursery.connect()
     try:
@@ -68,7 +66,7 @@ async def _answer(reader: asyncio.StreamReader, most: int) -> bytes:
 
 
 def serve(connection: socket.socket, answer: Callable[[dict[str, Any], bytes], bytes]) -> NoReturn:
-    """Answer one task within its limits in the forked process, then exit."""
+    """Serve one task within its limits in the forked process, then exit."""
     try:
         with connection, connection.makefile("rwb") as file:
             task = json.loads(file.readline())

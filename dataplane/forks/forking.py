@@ -1,4 +1,4 @@
-"""The side of a `Nursery` that forks, and the bounds of what is forked. Must not know: what the tasks are."""
+"""Implements the fork server behind a `Nursery`, and the resource limits of the processes that it forks."""
 
 from __future__ import annotations
 
@@ -14,8 +14,10 @@ MAX_OPEN_FILES: Final = 64
 
 
 def fork_for_each(serve: Callable[[socket.socket], NoReturn]) -> None:
-    """Standard input is a socket: each message on it brings the socket of one task, and its end is the end of this
-    process."""
+    """Fork a child that runs `serve` for each task, until standard input is closed.
+
+    Standard input is a socket. Each message on it carries the file descriptor of one task's socket.
+    """
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel forgets tasks that ended
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # what a terminal sends to all: the node ends us in time
     channel = socket.socket(fileno=0)
@@ -31,7 +33,7 @@ def fork_for_each(serve: Callable[[socket.socket], NoReturn]) -> None:
 
 
 def keep_within(*, memory_bytes: int, cpu_seconds: int) -> None:
-    """The kernel ends this process beyond it. `memory_bytes`: that are written to. Other requests go first."""
+    """Set this process's resource limits, and lower its priority. `memory_bytes` limits its writable memory."""
     os.nice(5)
     for what, most in (
         (resource.RLIMIT_DATA, memory_bytes),

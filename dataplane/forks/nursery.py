@@ -1,5 +1,7 @@
-"""`Nursery`: a process that has loaded what its tasks need, and forks one of its own for each. See `forking.py` for its
-side. Must not know: what the tasks are."""
+"""Manages a fork server: a process that preloads libraries and forks a child for each task.
+
+`forking.py` implements the server's side.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ _ROOT: Final = Path(__file__).parents[2]
 
 
 class Nursery:
-    """`module` runs `forking.fork_for_each`. Nothing is started before the first task."""
+    """A handle on a fork server, which is started for the first task. `module` must run `forking.fork_for_each`."""
 
     def __init__(self, module: str) -> None:
         self._module = module
@@ -26,14 +28,14 @@ class Nursery:
         self._channel: socket.socket | None = None
 
     async def close(self) -> None:
-        """Tasks under way end by themselves once nobody is connected."""
+        """Stop the fork server. Running tasks exit on their own once their connections are closed."""
         if self._channel is not None:
             self._channel.close()
         if self._process is not None:
             await asyncio.to_thread(self._process.wait)
 
     async def connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        """To a process for one task."""
+        """Fork a process for one task, and return a connection to it."""
         ours, theirs = socket.socketpair()
         with theirs:
             if self._channel is None or (self._process is not None and self._process.poll() is not None):
