@@ -1,1 +1,1 @@
-"""What searches and indexes are made of: filters, definitions, texts. Pure."""
+"""The building blocks of searches and indexes: filters, index definitions and text analysis."""

@@ -1,4 +1,4 @@
-"""Splitting texts, keys and queries into folded words with their positions and offsets. Pure.
+"""Splitting texts, keys and queries into folded words with their positions and offsets.
 
 Chinese, Japanese, Korean, Thai and similar scripts ("dense" scripts) use few or no spaces. There, each pair of adjacent
 characters is a token, and a query is a phrase of such pairs. The database receives finished tokens, so its locale does
@@ -20,11 +20,11 @@ __all__ = ["MAX_WORD", "VERSION", "Token", "fold", "key_tokens", "tokens"]
 
 VERSION: Final = 2
 MAX_WORD: Final = 64
-"""A longer word is represented by this many characters from its beginning."""
+"""The maximum length of a word in characters. Longer words are truncated."""
 MAX_JOINED_PARTS: Final = 4
-"""Up to this many adjacent parts of a word in a key are also found when they are typed as one word."""
+"""The maximum number of adjacent parts of a word in a key that also match when typed as one word."""
 _MAX_WORD_PIECES: Final = 2_048
-"""A new word begins after this many marks and groups of letters. No key or query has so many."""
+"""The number of marks and letter groups after which a new word begins. No key or query has so many."""
 
 # Thai, Lao, Myanmar and Khmer without their digits and punctuation; radicals, kana, Hangul and Han.
 _DENSE: Final = (
@@ -34,7 +34,7 @@ _DENSE: Final = (
     "\uff66-\uffdc\U0001b000-\U0001b16f\U00020000-\U0003ffff"
 )
 _APOSTROPHES: Final = "\u02b9-\u02bc"
-"""Unicode classifies these as letters, but people type them as an apostrophe, which separates words."""
+"""The apostrophe-like characters that Unicode classifies as letters. They separate words, as an apostrophe does."""
 _LINE_BREAK: Final = "[ \t\u3000]*+(?:\r\n?|\n)[ \t\u3000]*+"
 _ASCII_WORD: Final = re.compile("[0-9A-Za-z]+")
 _KEY_PART: Final = re.compile("0+|A+(?!a)|Aa+|a+")
@@ -45,7 +45,7 @@ class Token(NamedTuple):
     text: str
     """The folded word. It contains no spaces, quotes or operators."""
     position: int
-    """Counts from 1. In dense scripts, each character takes one position."""
+    """The token's position, starting at 1. In dense scripts, each character takes one position."""
     start: int
     end: int
     """`start` and `end` are offsets into the original text."""

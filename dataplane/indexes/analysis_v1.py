@@ -1,10 +1,10 @@
-"""Version 1 of the text analysis, which folds case but keeps accents. Pure.
+"""Version 1 of the text analysis, which folds case but keeps accents.
 
 Index generations that were built with it are searched with it until they are rebuilt, so its output must not change.
 
-Chinese, Japanese, Korean, Thai and their like are written without spaces between words, or with few: there each pair of
-neighbouring characters is a word, and what is searched for is a phrase of such pairs. The database gets finished words
-with their positions, so its locale does not matter.
+Chinese, Japanese, Korean, Thai and similar scripts use few or no spaces. In them, each pair of adjacent characters is a
+word, and a query is a phrase of such pairs. The database receives finished words with their positions, so its locale
+does not matter.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from functools import cache
 from typing import Final, NamedTuple
 
 MAX_WORD: Final = 64
-"""Characters; of a longer one the beginning counts."""
+"""The maximum length of a word in characters. Longer words are truncated."""
 MAX_POSITION: Final = 16_383
 MAX_POSITIONS: Final = 255
-"""Of one word. These two are PostgreSQL's."""
+"""PostgreSQL's limits on the highest position and on the number of positions per word."""
 MAX_BYTES: Final = 900_000
-"""Of all words with their positions; PostgreSQL takes 1 MiB of them."""
+"""The maximum size of all words with their positions. PostgreSQL accepts up to 1 MiB."""
 
 # Thai, Lao, Myanmar, Khmer; radicals, kana, Hangul, Han.
 _DENSE: Final = (
@@ -37,11 +37,11 @@ _MARKS: Final = (
 WORD: Final = re.compile(f"(?P<dense>[{_DENSE}]+)|(?:[^\\W_{_DENSE}]|[{_MARKS}])+")
 
 _PLAIN: Final = re.compile(f"([0-9a-z]{{1,{MAX_WORD}}})[0-9a-z]*")
-"""The same in ASCII, cut to its length."""
+"""Matches a word in folded ASCII text, and captures its first `MAX_WORD` characters."""
 
 
 _SHORT: Final = 2 * MAX_POSITIONS
-"""Characters, of which every other one can begin a word."""
+"""The text length up to which no word can exceed `MAX_POSITIONS`. Each word takes at least two characters."""
 _FOLDED_OR_BLANK: Final = bytes(
     ord(each.lower() if each.isascii() and each.isalnum() else " ") for each in map(chr, range(256))
 )
@@ -51,18 +51,18 @@ class Word(NamedTuple):
     text: str
     position: int
     alone: bool = False
-    """Whether it is the last character of a run of dense ones, of which there are pairs as well."""
+    """Whether this is the last character of a dense run, which is also part of the preceding pair."""
 
 
 def fold(text: str) -> str:
-    """What is the same to a reader: widths, ligatures, letter cases."""
+    """Return the text with character widths, ligatures and letter case normalised."""
     if text.isascii():
         return text.lower()
     return unicodedata.normalize("NFKC", unicodedata.normalize("NFKC", text).casefold())
 
 
 def words(text: str) -> Iterator[Word]:
-    """Of a folded text, in their order; positions begin with 1."""
+    """Yield the words of a folded text in order. Positions start at 1."""
     position = 0
     for found in WORD.finditer(text):
         run = found["dense"]
@@ -78,7 +78,7 @@ def words(text: str) -> Iterator[Word]:
 
 
 def vector(text: str) -> str:
-    """`text` as PostgreSQL's tsvector."""
+    """Return the text as a PostgreSQL tsvector."""
     if text.isascii() and len(text) <= _SHORT:
         return _short_vector(text)
     folded = fold(text)
@@ -98,19 +98,22 @@ def vector(text: str) -> str:
 
 
 def _short_vector(text: str) -> str:
-    """A tenth of the time: no word of so short a text has too many positions, and PostgreSQL unites those of one."""
+    """Return the tsvector of a short ASCII text, ten times faster than the general path.
+
+    No word of such a text has too many positions, and PostgreSQL merges the entries of a repeated word.
+    """
     found = text.encode().translate(_FOLDED_OR_BLANK).split()
     return (_numbered(len(found)) % tuple(found)).decode()
 
 
 @cache
 def _numbered(count: int) -> bytes:
-    """A format for so many words, which cuts each to its length."""
+    """Return a tsvector format string for `count` words, which truncates each to `MAX_WORD` characters."""
     return " ".join(f"'%.{MAX_WORD}s':{position}" for position in range(1, count + 1)).encode()
 
 
 def _placed(text: str) -> Iterator[tuple[str, int]]:
-    """`words` in a third of the time, where all are plain: most texts."""
+    """Yield each word with its position. For ASCII text, the common case, this is three times faster than `words`."""
     if text.isascii():
         for position, word in enumerate(_PLAIN.findall(text), 1):
             yield word, position

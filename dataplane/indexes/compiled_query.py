@@ -1,4 +1,4 @@
-"""A query tree with the stems of its words, rendered as PostgreSQL tsqueries. Pure.
+"""A query tree with the stems of its words, rendered as PostgreSQL tsqueries.
 
 A single word matches by its stem. Words in quotes, compounds and prefixes match as written. The tsqueries contain
 nothing of the typed text but letters, digits and marks.

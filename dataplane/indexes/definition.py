@@ -1,4 +1,4 @@
-"""What a bucket's index holds: which of its objects, and by which of their fields results can be ordered. Pure."""
+"""Parses index definitions, which select the objects that a bucket's index covers and its sortable fields."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ _MEMBERS: Final = ("prefix", "suffix", "fields", "fields_only", "language")
 
 @dataclass(frozen=True, slots=True)
 class IndexDefinition:
-    """Objects whose keys begin and end so; of those whatever has a text."""
+    """The definition of an index. It covers the text of the objects whose keys match `prefix` and `suffix`."""
 
     prefix: str = ""
     suffix: str = ""
     fields: Mapping[str, FieldKind] = field(default_factory=dict)
-    """The place of a field in here is its place in the index."""
+    """The sortable fields and their types, in the order in which the index stores them."""
     fields_only: bool = False
-    """No object is read, and no words can be searched."""
+    """Whether only fields are indexed. Object contents are then neither read nor searchable."""
     language: str = DEFAULT_LANGUAGE
     """The language by which words are stemmed."""
 
@@ -33,7 +33,7 @@ class IndexDefinition:
         return key.startswith(self.prefix) and key.endswith(self.suffix)
 
     def reads(self, key: str) -> bool:
-        """Whether it wants the words of this object."""
+        """Return whether the text of the object with this key is indexed."""
         return not self.fields_only and self.holds(key)
 
     def document(self) -> dict[str, Any]:
@@ -42,7 +42,7 @@ class IndexDefinition:
 
 
 def parse_definition(document: object) -> IndexDefinition:
-    """Of decoded JSON. Raises `InvalidArgument`."""
+    """Build an index definition from decoded JSON. Raises `InvalidArgument` if it is invalid."""
     if not isinstance(document, dict):
         raise InvalidArgument("body", str(document)[:64], 'it must be a JSON object, as {"prefix": "reports/"}')
     for name, value in document.items():

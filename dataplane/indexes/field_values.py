@@ -1,4 +1,4 @@
-"""The declared fields of an index: what an object has for them, as texts that sort like the values. Pure."""
+"""Encodes an object's values for the fields of an index as strings that sort in the order of the values."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from dataplane.indexes.object_fields import value_of
 
 MAX_FIELDS: Final = 16
 MAX_CHARACTERS: Final = 128
-"""Of a text; of a longer one the beginning is compared."""
+"""The number of leading characters of a text value that are used for sorting."""
 
 
 class FieldKind(enum.StrEnum):
-    """Stored; never rename."""
+    """The type of an index field. The values are stored, so they must never be renamed."""
 
     TEXT = "text"
     NUMBER = "number"
@@ -27,17 +27,17 @@ class FieldKind(enum.StrEnum):
 
 
 KIND_OF_OWN: Final[Mapping[str, FieldKind]] = {"size": FieldKind.NUMBER, "modified": FieldKind.DATE}
-"""What objects have without tags and metadata, and results can be ordered by."""
+"""The built-in object fields by which results can be sorted, and their types."""
 
 
 def sort_text(version: ObjectVersion, name: str, kind: FieldKind) -> str | None:
-    """None where the object has no such value."""
+    """Return the sort key of an object's field, or None if the object has no valid value for it."""
     value = value_of(version, name)
     return None if value is None else _SORTED[kind](value.strip())
 
 
 def _number(value: str) -> str | None:
-    """The bits of a floating-point number compare like itself once negative ones are turned over."""
+    """Encode a number as the hexadecimal bits of a double, flipped so that the strings sort numerically."""
     try:
         number = float(value) + 0.0  # there is one zero
     except ValueError:

@@ -1,11 +1,11 @@
-"""The filter language of searches, which is that of S3 Vectors, as a tree. Pure.
+"""Parses search filters, which use the filter language of S3 Vectors, into a tree.
 
     {"team": "blue"}                                       equal
     {"size": {"$gte": 1024, "$lt": 4096}}                  all conditions on a field must hold
     {"$or": [{"team": "blue"}, {"key": {"$startsWith": "reports/"}}]}
 
-Unlike there, `$gt` and its like compare texts too, so that dates can be compared. `$ne` and `$nin` also hold where the
-field does not exist. Must not know: which fields there are, where their values are kept.
+Unlike in S3 Vectors, `$gt` and the other range operators also compare strings, so that dates can be compared. `$ne` and
+`$nin` also match if the field does not exist.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from dataplane.errors import InvalidArgument
 
 MAX_CONDITIONS: Final = 64
 MAX_VALUES: Final = 256
-"""In one `$in` or `$nin`."""
+"""The maximum number of values in one `$in` or `$nin`."""
 MAX_DEPTH: Final = 8
-"""Of `$and` and `$or` in each other."""
+"""The maximum nesting depth of `$and` and `$or`."""
 MAX_TEXT: Final = 2_048
-"""Characters of a value, as many as S3 Vectors keeps of all filterable metadata."""
+"""The maximum length of a value in characters. It matches the S3 Vectors limit for all filterable metadata."""
 MAX_NAME: Final = 256
 
 Scalar: TypeAlias = str | float | bool
@@ -44,7 +44,7 @@ class Operator(enum.StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """`values` has one value, but for `$in` and `$nin`."""
+    """A comparison on one field. `values` has exactly one value, except for `$in` and `$nin`."""
 
     field: str
     operator: Operator
@@ -72,7 +72,7 @@ _GREATEST: Final = 1e300
 
 
 def parse_filter(document: object) -> Filter:
-    """Of decoded JSON. Raises `InvalidArgument`, which names the place, the value and what belongs there."""
+    """Build a filter from decoded JSON. Raises `InvalidArgument` with the path, the value and what was expected."""
     found = _group(document, "filter", 0)
     if (count := _conditions(found)) > MAX_CONDITIONS:
         raise InvalidArgument("filter", f"{count} conditions", f"at most {MAX_CONDITIONS} are compared at once")
@@ -160,7 +160,7 @@ def _name(name: str, place: str) -> str:
 
 
 def is_storable(text: str) -> bool:
-    """Whether PostgreSQL takes it: no NUL, nothing that UTF-8 cannot encode."""
+    """Return whether PostgreSQL can store the text, which must have no NUL and be encodable as UTF-8."""
     return "\0" not in text and (text.isascii() or not any("\ud800" <= each <= "\udfff" for each in text))
 
 

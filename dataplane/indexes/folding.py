@@ -1,4 +1,4 @@
-"""Folding of words, so that spellings that differ only in case, accents or width compare equal. Pure.
+"""Folding of words, so that spellings that differ only in case, accents or width compare equal.
 
 Marks that make a different letter are kept: vowel signs of Indic scripts and Thai, Japanese voicing marks, and the
 Cyrillic letters in `_DISTINCT`. The output is stored in indexes; changing it requires a new analysis version.
@@ -25,7 +25,7 @@ _OPTIONAL_MARK: Final = re.compile(
     "\u0610-\u061a\u0640\u064b-\u065f\u0670\u06d6-\u06dc\u06df-\u06e8\u06ea-\u06ed\u08d3-\u08ff\u0711\u0730-\u074a]"
 )
 _DISTINCT: Final = frozenset("\u0439\u0457\u045e")
-"""Cyrillic short i, yi and short u decompose into a letter and an accent, but nobody types them without it."""
+"""The Cyrillic letters short i, yi and short u. They decompose, but are never typed without their accent."""
 _VARIANTS: Final = {
     "æ": "ae", "œ": "oe", "þ": "th", "ð": "d", "ŋ": "n", "ə": "e", "\u0131": "i",
     # Arabic alef wasla, alef maksura and teh marbuta; Persian yeh and kaf.

@@ -1,4 +1,4 @@
-"""The languages by which an index can stem words. Pure.
+"""The languages by which an index can stem words.
 
 They are the Snowball dictionaries that every supported version of PostgreSQL has.
 """
@@ -10,7 +10,7 @@ from typing import Final
 from dataplane.errors import InvalidArgument
 
 NO_LANGUAGE: Final = "none"
-"""Words are not stemmed."""
+"""The language setting that disables stemming."""
 DEFAULT_LANGUAGE: Final = "english"
 LANGUAGES: Final = (
     NO_LANGUAGE, "arabic", "armenian", "basque", "catalan", "danish", "dutch", "english", "finnish", "french", "german",

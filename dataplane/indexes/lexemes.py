@@ -1,4 +1,4 @@
-"""Words and their stems as PostgreSQL's tsvector, and as a plain sequence for other search engines. Pure.
+"""Words and their stems as PostgreSQL's tsvector, and as a plain sequence for other search engines.
 
 A word is stored as written (folded). A stem that differs from it is stored at the same position. The weight of a
 position tells them apart, so that a phrase can ask for words as written:
@@ -21,19 +21,19 @@ Stems: TypeAlias = Mapping[str, tuple[str, ...]]
 AS_WRITTEN: Final = "BD"
 """The weights of the positions that are not stems."""
 MAX_STEMMED: Final = 32
-"""Longer words are not stemmed."""
+"""The maximum length of a word that is stemmed."""
 GAP: Final = "_"
-"""Separates words in a sequence that must not form a phrase. No text has this word."""
+"""The separator between words of a sequence that must not form a phrase. No text has this word."""
 STEM_MARK: Final = "~"
-"""Precedes a stem in a sequence."""
+"""The prefix that marks a stem in a sequence."""
 
 VOCABULARY_BYTES: Final = 900_000
-"""A tsvector holds 1 MiB. The rest is left for the key and the labels."""
+"""The maximum size of a vocabulary. A tsvector holds 1 MiB, and the rest is left for the key and the labels."""
 _VOCABULARY_POSITIONS: Final = 8
-"""The positions that a vocabulary keeps of a word. More would hardly change its rank."""
+"""The number of positions per word that a vocabulary stores. More would hardly change the rank."""
 _BYTES_PER_WORD: Final = 4 + 2 * _VOCABULARY_POSITIONS
 _TEXT_POSITIONS: Final = 12_000
-"""The words of the key follow after this position."""
+"""The highest position of a word of the text. The words of the key follow it."""
 
 
 class Lexemes(NamedTuple):

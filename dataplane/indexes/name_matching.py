@@ -1,4 +1,4 @@
-"""Matching a text query against an object key, for searches that have no index. Pure.
+"""Matching a text query against an object key, for searches that have no index.
 
 Names are matched more loosely than indexed text, as people expect of a file manager. A plain word also matches the
 beginning of a word of the key and, from `MIN_INFIX` letters on, any part of one. Numbers, quoted phrases and excluded

@@ -1,8 +1,8 @@
-"""What the fields of a filter mean on objects as such, without any definition. Pure.
+"""Resolves the field names of a filter to an object's values, independent of any index definition.
 
-key size modified etag content_type storage_class     the object's own
-tag:NAME  x-amz-meta-NAME                             one of its tags, one of its metadata
-any other name                                        the tag, or where there is none the metadata
+key size modified etag content_type storage_class     a built-in field
+tag:NAME  x-amz-meta-NAME                             a tag, or an entry of the user metadata
+any other name                                        the tag if it exists, otherwise the metadata entry
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ OWN: Final = frozenset(("key", "size", "modified", "etag", "content_type", "stor
 TAG: Final = "tag:"
 METADATA: Final = "x-amz-meta-"
 DEFAULT_CONTENT_TYPE: Final = "binary/octet-stream"
-"""What S3 says of an object that has none."""
+"""The content type that S3 reports for an object without one."""
 
 
 def asks_for_tags(names: Iterable[str]) -> bool:
-    """Whether an answer by these fields tells of tags: that takes a permission of its own."""
+    """Return whether a search on these fields can reveal tags, which requires a separate permission."""
     return any(name not in OWN and not name.lower().startswith(METADATA) for name in names)
 
 
@@ -46,7 +46,7 @@ def value_of(version: ObjectVersion, name: str) -> str | None:
 
 
 def described(version: ObjectVersion, *, with_tags: bool) -> dict[str, Any]:
-    """An object as searches show it. The metadata of one with a customer's key are told to who has the key only."""
+    """Return an object as a search hit. The metadata of an SSE-C object is omitted, since it requires the key."""
     found: dict[str, Any] = {
         "key": version.key,
         "size": version.size,

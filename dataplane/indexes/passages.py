@@ -1,4 +1,4 @@
-"""Splitting a text into overlapping passages that PostgreSQL can store with every word position. Pure.
+"""Splitting a text into overlapping passages that PostgreSQL can store with every word position.
 
 A tsvector holds positions up to 16,383, and at most 255 of them for one word. The output is stored in indexes.
 """
@@ -14,21 +14,21 @@ from dataplane.indexes.analysis import Token, tokens
 
 MAX_WORDS: Final = 2_000
 MAX_OCCURRENCES: Final = 255
-"""The limit for one word in one passage."""
+"""The maximum number of occurrences of one word in a passage."""
 OVERLAP: Final = 64
-"""Each passage repeats this many words of the one before, so a phrase of this length lies within one passage."""
+"""The number of words repeated from the previous passage, so that a phrase of this length lies within one passage."""
 _CONTEXT: Final = 256
-"""The characters after the last word that a passage keeps for snippets."""
+"""The number of characters after the last word that a passage stores for snippets."""
 _MAX_BODY: Final = 64 * 1024
 _MAX_STEP: Final = 80
-"""A body of more than `_MAX_BODY` characters keeps only this many from the start of one word to the next."""
+"""The maximum number of characters stored from one word's start to the next, if a body exceeds `_MAX_BODY`."""
 
 
 class Passage(NamedTuple):
     number: int
-    """Counts from 0."""
+    """The index of the passage, starting at 0."""
     words: Sequence[Token]
-    """Their positions are those in the whole text."""
+    """The passage's tokens, with their positions in the whole text."""
     body: str
     is_last: bool
 

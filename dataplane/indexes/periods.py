@@ -1,4 +1,4 @@
-"""The span of time that a date in a filter stands for. Pure."""
+"""The span of time that a date in a filter stands for."""
 
 from __future__ import annotations
 

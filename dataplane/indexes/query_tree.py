@@ -1,4 +1,4 @@
-"""The syntax of text queries, such as `late invoice OR bill -draft "past due" pay*`. Pure.
+"""The syntax of text queries, such as `late invoice OR bill -draft "past due" pay*`.
 
 All terms must occur. `OR` joins the terms next to it into alternatives, quotes make a phrase, a leading minus excludes
 a term, and a trailing star makes its last word a prefix.

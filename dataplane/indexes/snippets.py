@@ -1,4 +1,4 @@
-"""Snippets: the place of a text where most terms of a query occur close together. Pure.
+"""Snippets: the place of a text where most terms of a query occur close together.
 
 A text is scanned first, the caller then looks up the stems of `Scan.words_to_stem`, and the snippet is cut last.
 """
@@ -18,9 +18,9 @@ from dataplane.indexes.query_tree import QueryWord
 SNIPPET: Final = 240
 """The length of a snippet in characters."""
 _BEFORE: Final = 60
-"""Up to this many of them precede the first match."""
+"""The maximum number of characters before the first match in a snippet."""
 _PADDING: Final = re.compile(r"[ \t\u00a0]{2,}")
-"""Indentation and the padding of tables would use up the length of a snippet."""
+"""Matches indentation and table padding, which would use up the length of a snippet."""
 
 
 class Scan(NamedTuple):

@@ -1,4 +1,4 @@
-"""A parsed text query: its tree, and its form for index generations that use version 1 of the analysis. Pure."""
+"""A parsed text query: its tree, and its form for index generations that use version 1 of the analysis."""
 
 from __future__ import annotations
 

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Final
 
 MAX_TEXT_BYTES: Final = 16 << 20
-"""The most text that is indexed for one document, measured in UTF-8."""
+"""The maximum amount of text that is indexed for one document, in UTF-8 bytes."""
 
 
 class Reason(enum.StrEnum):

@@ -1,7 +1,7 @@
-"""How much each word of a question tells, by how many documents have it. Pure.
+"""Weights the words of a query by inverse document frequency.
 
-A question as people ask it has words that nearly all documents have. Where one word is enough, the rare ones find the
-documents, and they count more in the order of the hits (inverse document frequency).
+A natural-language question contains words that nearly all documents have. In a search for any word, the rare words
+select the documents, and count more in the ranking.
 """
 
 from __future__ import annotations
@@ -15,23 +15,26 @@ Term = TypeVar("Term")
 WEIGHTS: Final = (
     (0.002, 6.9), (0.005, 5.8), (0.0125, 4.8), (0.03, 3.9), (0.08, 3.0), (0.2, 2.1), (0.5, 1.1), (1.0, 0.35),
 )  # fmt: skip
-"""Of words that up to such a share of the documents have: the logarithm of how rare they are, in steps. So PostgreSQL
-ranks a document eight times at most, however many words there are, and a few new documents do not change the order."""
+"""Pairs of a maximum share of documents and the weight of words that occur in that share.
+
+The weight is the logarithm of a word's rarity, in steps. PostgreSQL therefore ranks a document at most eight times,
+however many words there are, and a few new documents do not change the order.
+"""
 SHOWN: Final = 0.4
-"""Snippets show words that so many documents have together, not those that nearly all have."""
+"""The share of documents that the words chosen for snippets may match together. It excludes very common words."""
 _WORD: Final = re.compile(r"'[^']+'")
 
 
 class Group(NamedTuple):
-    """Words that weigh the same."""
+    """A group of query words with the same weight."""
 
     query: str
-    """As PostgreSQL's tsquery."""
+    """A PostgreSQL tsquery that matches any of the words."""
     weight: float
 
 
 def weight_of(count: int, sampled: int) -> float:
-    """Of a word that so many of the sampled documents have."""
+    """Return the weight of a word that occurs in `count` of the `sampled` documents."""
     return WEIGHTS[_step_of(count, sampled)][1]
 
 
@@ -41,7 +44,7 @@ def _step_of(count: int, sampled: int) -> int:
 
 
 def groups_of(terms: Sequence[str], counts: Sequence[int], sampled: int) -> list[Group]:
-    """One for each of `WEIGHTS`. `counts`: how many of the sampled documents have each of the terms."""
+    """Group the terms by the steps of `WEIGHTS`. `counts` has the number of sampled documents with each term."""
     found: list[list[str]] = [[] for _ in WEIGHTS]
     for term, count in zip(terms, counts, strict=True):
         found[_step_of(count, sampled)].append(term)
@@ -53,7 +56,7 @@ def groups_of(terms: Sequence[str], counts: Sequence[int], sampled: int) -> list
 
 
 def telling(terms: Sequence[Term], counts: Sequence[int], sampled: int, share: float) -> list[Term]:
-    """The rarest terms: those that together find about this share of the documents, but at least one."""
+    """Return the rarest terms that together match about `share` of the documents, and at least one term."""
     kept: list[Term] = []
     without = 1.0
     for count, term in sorted(zip(counts, terms, strict=True), key=lambda each: each[0]):
@@ -65,7 +68,7 @@ def telling(terms: Sequence[Term], counts: Sequence[int], sampled: int, share: f
 
 
 def _any_of(terms: Sequence[str]) -> str:
-    """As a tsquery."""
+    """Return a tsquery that matches any of the terms."""
     return " | ".join(terms)
 
 
