@@ -25,14 +25,17 @@ StorePassages: TypeAlias = Callable[[Sequence[StoredPassage]], Awaitable[None]]
 
 WORDS_AT_ONCE: Final = 40_000
 INLINE_CHARACTERS: Final = 2_048
-"""Up to this much text is analysed on the event loop, which takes about a millisecond."""
+"""The maximum amount of text that is analysed on the event loop. It takes about a millisecond."""
 KEPT_CHARACTERS: Final = 64 * 1024
-"""The row of a long document keeps this much of its beginning, for embeddings."""
+"""The number of leading characters that the row of a long document stores, for embeddings."""
 _FORMAT_1_CHARACTERS: Final = 1 << 20
 
 
 class DocumentAnalysis:
-    """With `with_sequences`, documents also list their words in order, for a search engine outside the database."""
+    """Analyses texts into index documents.
+
+    With `with_sequences`, documents also list their words in order, for a search engine outside the database.
+    """
 
     def __init__(self, stemmer: Stemmer, *, with_sequences: bool = False) -> None:
         self._stemmer = stemmer
@@ -51,7 +54,7 @@ class DocumentAnalysis:
         return [builder.document for builder in builders if builder.document is not None]
 
     async def documents_in_format_1(self, texts: Sequence[ObjectText]) -> list[Document]:
-        """Return documents for a generation of an earlier release, which answers until it has been rebuilt."""
+        """Return documents for a generation of an earlier release, which serves searches until it is rebuilt."""
         return await asyncio.to_thread(lambda: [self._in_format_1(text) for text in texts])
 
     def _in_format_1(self, text: ObjectText) -> Document:

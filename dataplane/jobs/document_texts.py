@@ -25,13 +25,13 @@ from dataplane.objects.reader import ObjectReader
 
 AT_ONCE: Final = 2
 BATCH_CHARACTERS: Final = 4 << 20
-"""No further object is started once a batch has this much text. Up to `AT_ONCE` objects are still finished."""
+"""The amount of text at which a batch accepts no further object. Up to `AT_ONCE` objects are still finished."""
 SMALL_BYTES: Final = 4 << 10
-"""This much text is read on the event loop without yielding, which takes about a millisecond."""
+"""The amount of text that is read on the event loop without yielding. It takes about a millisecond."""
 THREAD_BYTES: Final = 256 << 10
-"""A text file up to this size is read in a thread. A larger one would hold the interpreter lock for too long."""
+"""The maximum size of a text file that is read in a thread. A larger one would hold the GIL for too long."""
 _OVERHEAD_BYTES: Final = 512
-"""Even the smallest object takes as long as this many bytes."""
+"""The minimum cost of an object, expressed as the number of bytes that take as long to read."""
 _COMPRESSIONS: Final = frozenset(("gzip", "x-gzip", "deflate", "br", "zstd", "compress"))
 
 
@@ -107,7 +107,10 @@ class DocumentTexts:
                 batch.add(version, await self._extract(version))
 
     def _extract_inline(self, version: ObjectVersion, *, only_utf_8: bool) -> Extracted | None:
-        """Return None if the object needs a slower path. Detecting an encoding is too slow for the event loop."""
+        """Extract the text of an inline object, or return None if it needs a slower path.
+
+        Detecting an encoding is too slow for the event loop.
+        """
         try:
             label = _readable_label(version)
             data = self._objects.inline_bytes(version)

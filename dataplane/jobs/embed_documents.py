@@ -1,8 +1,7 @@
-"""EmbedDocuments: keeps the vectors of indexed documents up to date with their texts, by the operator's model.
+"""Keeps the embedding vectors of indexed documents up to date, using the model that the operator has configured.
 
-A generation of an index that is complete is gone through once; then the builder tells which documents have changed, in
-the transactions that write them. While the server is away its tasks wait, and searches by words go on. Must not know:
-how texts are read, who searches.
+Each completed index generation is scanned once. After that, the indexer enqueues changed documents in the transactions
+that write them. While the embedding server is unavailable, the tasks wait and text searches continue to work.
 """
 
 from __future__ import annotations
@@ -32,9 +31,9 @@ logger = logging.getLogger(__name__)
 NAME: Final = "embeddings"
 EVERY_SECONDS: Final = 2.0
 AT_ONCE: Final = 256
-"""Documents of a task."""
+"""The number of documents per task."""
 REST: Final = Backoff(first_seconds=1.0, factor=2.0, most_seconds=300.0)
-"""Of all tasks, while the server is away."""
+"""The backoff that applies to all tasks while the embedding server is unavailable."""
 
 
 class EmbedDocuments:
@@ -61,18 +60,25 @@ class EmbedDocuments:
         )
 
     def periodic_job(self) -> PeriodicJob:
-        """Each node does it when it starts: the one that built an index before may have had another model, or none."""
+        """Return the job that schedules scans of completed indexes.
+
+        Every node runs it on startup, because the node that built an index may have had another model, or none.
+        """
         return PeriodicJob(NAME, self.look, EVERY_SECONDS, UNCHANGED_REST_SECONDS)
 
     async def look(self) -> None:
-        """For generations that are complete since the last time."""
+        """Enqueue a scan of each index generation that was completed since the last call."""
         complete = {index.bucket_id: index for index in await self._indexes.all() if index.generation}
         new = [index for index in complete.values() if self._seen.get(index.id) != index.generation]
         await self._tasks.enqueue([_go_on(index, "") for index in new])
         self._seen = {index.id: index.generation for index in complete.values()}
 
     async def run(self, payload: Payload) -> None:
-        """`payload`: {"bucket": <id>, "keys": [...]}, or "after": the key behind which all others begin."""
+        """Embed one batch of documents.
+
+        `payload` is `{"bucket": <id>, "keys": [...]}` for specific documents, or has `"after"` instead of `"keys"` to
+        continue a scan after that key.
+        """
         index = await self._indexes.of_bucket(int(payload["bucket"]))
         if index is None or not index.generation:
             return
@@ -109,7 +115,7 @@ class EmbedDocuments:
             await self._vectors.remove_other_models(index)
 
     async def _embed(self, index: TextIndex, written: Mapping[str, datetime]) -> None:
-        """Those without a vector of their text as it is now."""
+        """Embed the given documents that lack a vector for their current text."""
         vectors = await self._vectors.of(index)
         there = () if vectors is None else await self._vectors.store.items.get(vectors, written, Wanted(metadata=True))
         made_of = {vector.key: written_of(vector) for vector in there}
@@ -144,7 +150,7 @@ class EmbedDocuments:
 
 
 def changed_documents(index: TextIndex, keys: Sequence[str]) -> list[NewTask]:
-    """For the transaction that writes them."""
+    """Return the embedding tasks for changed documents, to be enqueued in the transaction that writes them."""
     return [NewTask(Kind.EMBED_DOCUMENTS, {"bucket": index.bucket_id, "keys": [*keys]})] if keys else []
 
 

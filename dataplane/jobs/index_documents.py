@@ -1,7 +1,7 @@
-"""Keeps the text indexes of buckets up to date: by the journal, and for new ones by a walk over the whole bucket.
+"""Updates the text indexes of buckets from the journal, and builds new ones by scanning the whole bucket.
 
-Each changed key is looked up as it is now, so events may come twice and in any order. Documents are written in one
-transaction with the place up to which the journal is read. Must not know: who searches, which words fit.
+The current state of each changed key is looked up, so events may be repeated or arrive in any order. Documents are
+written in the same transaction as the journal cursor.
 """
 
 from __future__ import annotations
@@ -44,28 +44,28 @@ from dataplane.tasks.registry import REST_SECONDS, PeriodicJob
 from dataplane.tasks.waiting import end
 
 LEASE: Final = "text-indexes-2"
-"""Not the name of the job: that lease keeps the indexers of older versions out (see `FormatFence`)."""
+"""The name of the indexer's lease. The lease with the job's name locks out older indexers (see `FormatFence`)."""
 EVERY_SECONDS: Final = 1.0
 AT_ONCE: Final = 256
-"""Documents in one transaction: each costs a commit and a dozen statements, however many there are."""
+"""The number of documents per transaction. A transaction costs a commit and a dozen statements, whatever its size."""
 BYTES_AT_ONCE: Final = 8 << 20
-"""Of the contents that a walk reads together with the rows of their objects."""
+"""The maximum amount of inline content that a scan reads together with the object rows."""
 WALKED_AT_ONCE: Final = 8 * AT_ONCE
-"""Objects of a new index between two notes of the place."""
+"""The number of objects that an index build scans between two checkpoints."""
 WRITERS: Final = 2
-"""Transactions of a walk side by side: while the database takes in some documents, others are read."""
+"""The number of concurrent writers in a scan, so that documents are read while the database stores others."""
 FIRST_KEY: Final = "\x01"
-"""No key is less. From when an index has reached it on, it follows the changes of its bucket."""
+"""The smallest possible key. Once a build has reached it, the index follows the changes of its bucket."""
 TURN_SECONDS: Final = 3.0
-"""After this time a walk starts no further portion, so that the changes of all buckets are indexed in between."""
+"""The time after which a scan starts no further portion, so that the changes of all buckets are indexed in between."""
 PORTION_BYTES: Final = 4 << 20
 COUNTED_BYTES: Final = 1 << 20
-"""An object counts with at most this size towards a portion, because most large objects have little or no text."""
+"""The maximum size that an object counts towards a portion, because most large objects have little or no text."""
 REMAINS_AT_ONCE: Final = 5_000
 
 
 class Changes(NamedTuple):
-    """Of some keys in one generation: documents as they are now, and keys that have no object to index (any more)."""
+    """A batch of changes to one generation: the current documents, and the keys that have no object to index."""
 
     text_index: TextIndex
     generation: int
@@ -74,18 +74,18 @@ class Changes(NamedTuple):
 
 
 class Walked(NamedTuple):
-    """The next objects of a new index."""
+    """One page of objects from the scan for a new index."""
 
     found: Sequence[ObjectVersion]
     reached: str
-    """With them it has all keys before this one."""
+    """The key before which the index is complete once these objects are added."""
 
 
 class IndexDocuments:
     def __init__(
         self, pool: MetadataPool, objects: ObjectReader, words: WordStore | None = None, *, embeds: bool = False
     ) -> None:
-        """`words`: None: they are in the database. `embeds`: whether documents also have vectors."""
+        """Set up the indexer. `words` defaults to the database, and `embeds` enables embedding tasks."""
         self._pool = pool
         self._words = words or DatabaseWords(pool)
         self._has_run = False
@@ -115,7 +115,7 @@ class IndexDocuments:
         return await self._indexes.unfinished() or await self._journal.are_there()
 
     async def run(self, lease: HeldLease) -> None:
-        """Everything that had happened when it began, and new indexes to their end."""
+        """Index all changes made before the call, and finish building all new indexes."""
         if not await self._fence.take(lease):
             return
         tasks = [asyncio.create_task(self._run(lease)), asyncio.create_task(self._fence.keep())]
@@ -171,7 +171,7 @@ class IndexDocuments:
         return True
 
     async def _walk(self, lease: HeldLease, index: TextIndex, deadline: float) -> None:
-        """Some pages of a generation that is being built. What changes meanwhile comes by the journal."""
+        """Scan pages for a new generation until the deadline. Concurrent changes arrive through the journal."""
         search = RowSearch(self._pool, index.bucket_id, EVERYTHING, suffix=index.definition.suffix)
         content_bytes = 0 if index.definition.fields_only else BYTES_AT_ONCE
         next_of = partial(search.stretch, limit=WALKED_AT_ONCE, content_bytes=content_bytes)
@@ -220,7 +220,7 @@ class IndexDocuments:
         await write_under(self._pool, lease, conclude, what="a text index")
 
     async def _build(self, lease: HeldLease, index: TextIndex, waiting: Iterator[Sequence[ObjectVersion]]) -> None:
-        """Adds documents to the new generation, some at a time."""
+        """Add documents to the new generation, one portion at a time."""
         assert index.building is not None, "only what is being built is walked"
         for versions in waiting:
             small = [version for version in versions if version.inline is not None]
@@ -237,7 +237,7 @@ class IndexDocuments:
     async def _changes(
         self, lease: HeldLease, indexes: Mapping[int, TextIndex], keys: Mapping[int, Sequence[str]]
     ) -> AsyncGenerator[list[Changes], None]:
-        """What the objects of these keys are now, as much at a time as may be in memory."""
+        """Yield the index changes for the current objects of these keys, in batches that fit in memory."""
         wanted = [Lookup(bucket_id, key) for bucket_id, some in keys.items() for key in some]
         held = [each for each in wanted if indexes[each.bucket_id].definition.reads(each.key)]
         found = await current_batch(self._pool, held) if held else []
@@ -258,7 +258,7 @@ class IndexDocuments:
         texts: Sequence[ObjectText],
         gone: Mapping[int, Sequence[str]],
     ) -> list[Changes]:
-        """What the database is to have, once the words are where searches look for them."""
+        """Analyse the texts, update the word store, and return the changes to write to the database."""
         by_bucket: defaultdict[int, list[ObjectText]] = defaultdict(list)
         for text in texts:
             by_bucket[text.bucket_id].append(text)
@@ -301,7 +301,7 @@ class IndexDocuments:
 
 
 async def _side_by_side(*works: Coroutine[Any, Any, None]) -> None:
-    """All have ended when it returns or raises."""
+    """Run coroutines concurrently. All of them have ended when this function returns or raises."""
     tasks = [asyncio.create_task(work) for work in works]
     try:
         await asyncio.gather(*tasks)

@@ -30,9 +30,9 @@ logger = logging.getLogger(__name__)
 
 EVERY_SECONDS: Final = 2.0
 _READERS_AT_ONCE: Final = 20
-"""Groups whose readers are looked up in a turn."""
+"""The number of groups whose readers are checked per run."""
 RETRY_SECONDS: Final = 30.0
-"""How long files wait after they were refused, for example by a policy or a quota."""
+"""The delay before a rejected write of the files is retried, for example after a policy or quota error."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +88,7 @@ class ProjectPersonalDbs:
         return bool(await self._rows.projections.due())
 
     async def _look_at_readers(self) -> None:
-        """Files are due again where relationships allow their readers something else by now."""
+        """Mark projections as due if the relationships that determine their readers' access have changed."""
         groups = await self._rows.projections.with_readers(self._after, _READERS_AT_ONCE)
         self._after = groups[-1][0] if len(groups) == _READERS_AT_ONCE else 0
         for group_id, bucket_id, name in groups:
@@ -128,7 +128,7 @@ class ProjectPersonalDbs:
     async def _write_files(
         self, bucket: BucketRecord, name: str, group: Group, former: Projected, readers: Readers
     ) -> str | None:
-        """Return the fault that lasts until the group or the definition changes, if there is one."""
+        """Write the projection files. Return any fault that will last until the group or the definition changes."""
         mandate = owner_mandate(bucket) if former.mandate is None else read_mandate(former.mandate)
         files = _Files(await self._delegates.acting_for(mandate), bucket, name)
         definition, fault = await files.writable(former.definition)

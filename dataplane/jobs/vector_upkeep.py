@@ -1,4 +1,4 @@
-"""Makes the graphs of large vector indexes, and removes what deleted ones have left. Must not know: tables."""
+"""Builds the search graphs of large vector indexes, and removes the data of deleted indexes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ logger = logging.getLogger(__name__)
 NAME = "vectors"
 EVERY_SECONDS = 10.0
 LOADING = 1_000
-"""Vectors written between two looks. To add so many to a graph takes ten times as long as to make it of all at once."""
+"""The number of vectors written between two checks that indicates a bulk load, which postpones building a graph.
+
+Adding vectors to an existing graph takes ten times as long as building it from all of them at once.
+"""
 MOST_WAITS = 60
 
 
