@@ -1,1 +1,1 @@
-"""Text indexes of buckets: which there are, their documents, searches in them."""
+"""Stores and searches the text indexes of buckets in the metadata database."""

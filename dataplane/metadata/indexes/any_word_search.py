@@ -1,6 +1,7 @@
-"""Finding documents that have any word of a question, the best first. Must not know: who may see them.
+"""Finds and ranks the documents that contain any word of a query.
 
-What a word tells is learnt from documents that the caller may read: by others the order would tell of them.
+Word weights are computed only from documents that the caller may read. Otherwise the ranking would leak information
+about other documents.
 """
 
 from __future__ import annotations
@@ -18,9 +19,9 @@ from dataplane.metadata.indexes.word_filter import WordFilter
 from dataplane.metadata.listings.key_ranges import Ranges
 
 ENOUGH: Final = 100
-"""Documents with two words of a question, in a large index. Where there are fewer, one word will do."""
+"""The number of documents with two query words that suffices in a large index. With fewer, one word is a match."""
 LONGER: Final = 0.4
-"""How much it counts against a document that it has more words: 0 not at all, 1 as many times as it has more."""
+"""The exponent of the length penalty: 0 ignores a document's length, and 1 divides its rank by its number of words."""
 
 _WEIGHED: Final = " + ".join(f"%(weight{place})s::float8 * {rank_by(f'group{place}')}" for place in range(len(WEIGHTS)))
 ANY_WORD: Final = f"({_WEIGHED}) / power(length(words), {LONGER}::float8)"
@@ -36,11 +37,11 @@ HAVING = statement(
     FROM asked CROSS JOIN newest GROUP BY place ORDER BY place
     """
 )
-"""How many of the newest documents have each word, and how many were looked at."""
+"""Counts, for each term, how many of the newest documents contain it and how many were sampled."""
 
 
 class AnyWordSearch(DocumentSearch):
-    """Of a text with `any_word`. `among_readable` must be asked first: `to_judge` goes by what it has learnt."""
+    """A search with `any_word`. Call `among_readable` first, because `to_judge` uses the weights that it computes."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)

@@ -1,4 +1,4 @@
-"""The journal for text indexes: which keys of their buckets have changed. Must not know: what becomes of them."""
+"""Reads the journal to find the keys that have changed in buckets with a text index."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from dataplane.metadata.journal.journal_tail import first_kept
 from dataplane.metadata.tasks.lease_guard import Lease
 
 Keys: TypeAlias = dict[int, list[str]]
-"""By bucket."""
+"""Changed keys by bucket ID."""
 
 NAME: Final = "text-indexes"
 LOOK_EVERY_SECONDS: Final = 0.1
 ROWS_AT_ONCE: Final = 5_000
-"""Of all buckets."""
+"""The maximum number of journal rows per page, counting all buckets."""
 
 _WANTED: Final = f"{IN_PAGE} AND bucket_id = ANY (%(bucket_ids)s::bigint[])"
 
@@ -37,7 +37,7 @@ LAST_WANTED = statement(
 CHANGED = statement(f"SELECT DISTINCT bucket_id, key FROM {JOURNAL} WHERE {_WANTED}")
 
 NEXT = statement("SELECT pg_snapshot_xmax(pg_current_snapshot())::text")
-"""Greater than all that have committed."""
+"""Selects a transaction ID greater than that of every committed transaction."""
 
 
 class ChangedKeys:
@@ -46,7 +46,7 @@ class ChangedKeys:
         self._reader = JournalReader(pool, NAME)
 
     async def are_there(self) -> bool:
-        """Or the place has stood still for so long that it would soon be older than the journal."""
+        """Return whether changes or retries are pending, or the cursor must advance to stay within the journal."""
         stretch = await self._reader.stretch()
         since, now = stretch.after.created, stretch.last.created
         is_old = since is None or now is None or now - since > SLACK
@@ -55,7 +55,7 @@ class ChangedKeys:
         return await are_due(self._pool)
 
     async def were_lost(self) -> bool:
-        """Whether the journal no longer has all that came after the place, or nobody has ever read it."""
+        """Return whether the journal has dropped changes after the cursor, or has never been read."""
         return await self._were_lost_since((await self._reader.stretch()).after.created)
 
     async def _were_lost_since(self, since: datetime | None) -> bool:
@@ -63,13 +63,15 @@ class ChangedKeys:
         return since is None or (first is not None and since < first)
 
     async def skip(self, lease: Lease, work: Callable[[Connection], Awaitable[None]]) -> None:
-        """Goes on with what happens from now on."""
+        """Move the cursor to the end of the journal, and run `work` in the same transaction."""
         await self._reader.move(lease, await self._reader.stretch(), work)
 
     async def pages(self, bucket_ids: Sequence[int], *, limit: int) -> AsyncIterator[tuple[Stretch, Keys]]:
-        """All that had happened when it began, in pages of at most `limit` changes. Each must be moved past. First
-        comes what could not be read before and is to be tried again. Ends before a page of which the journal has lost
-        something meanwhile."""
+        """Yield the changes made before the call, in pages of at most `limit`. The caller must `move` past each page.
+
+        Keys that are due for a retry come first. The iteration stops before a page from which the journal has dropped
+        rows in the meantime.
+        """
         stretch = await self._reader.stretch()
         while due := await due_keys(self._pool, bucket_ids, limit=limit):
             yield stretch._replace(last=stretch.after), due
@@ -89,16 +91,19 @@ class ChangedKeys:
             stretch = stretch._replace(after=page.last)
 
     async def move(self, lease: Lease, page: Stretch, work: Callable[[Connection], Awaitable[None]]) -> bool:
-        """The page is done by `work`, in one transaction. False where another has done it. Raises `LeaseLostError`."""
+        """Run `work` and move the cursor past the page, in one transaction.
+
+        Return False if another reader has already moved it. Raises `LeaseLostError`.
+        """
         return await self._reader.move(lease, page, work)
 
     async def next_change(self) -> int:
-        """Greater than the numbers of all that have committed."""
+        """Return a change number greater than that of every committed change."""
         [(xid,)] = await self._pool.read(NEXT, {})
         return int(xid)
 
     async def settle(self, change: int, seconds: float) -> bool:
-        """Waits until all that was committed before `change` is done. False where that takes longer."""
+        """Wait until everything committed before `change` is indexed. Return False after a timeout of `seconds`."""
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 while not await self._has_passed(change):  # noqa: ASYNC110  no bell rings for it
@@ -107,7 +112,7 @@ class ChangedKeys:
         return False
 
     async def lag_seconds(self) -> float:
-        """By how much the oldest change that is not done is behind, at the most."""
+        """Return an upper bound on the age of the oldest change that has not been indexed."""
         stretch = await self._reader.stretch()
         since, now = stretch.after.created, stretch.last.created
         return 0.0 if since is None or now is None else (now - since).total_seconds()

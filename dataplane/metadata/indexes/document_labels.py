@@ -1,7 +1,7 @@
-"""Words of documents that no text has: they say where a document lies, so that a search narrows within the index. Pure.
+"""Builds labels: synthetic words that record a document's location, so that the full-text index can filter by it.
 
 §7.2  §7.2/reports  §7.2/reports/2026      the index, its generation, and the first folders of the key
-§7.2!                                      the object itself has a say in who may read it
+§7.2!                                      the object itself affects who may read it
 """
 
 from __future__ import annotations
@@ -13,21 +13,21 @@ from dataplane.indexes.lexemes import quoted
 from dataplane.metadata.listings.key_ranges import KeyRange, Ranges
 
 LABELLED_FOLDERS: Final = 3
-"""So many levels."""
+"""The number of folder levels that get a label."""
 MAX_PLACES: Final = 64
-"""Of a search. For more places fewer levels are told apart."""
+"""The maximum number of folder labels in a search. If there are more, fewer levels are distinguished."""
 
 
 FOREIGN: Final = "!"
-"""Who may read it in the bucket may perhaps not read this one."""
+"""The mark of an object with another owner, which readers of the bucket may be unable to read."""
 WITH_ACL: Final = "+"
-"""Others may perhaps read it too."""
+"""The mark of an object with an ACL, which may grant access to additional readers."""
 LONG: Final = "*"
-"""The document has passages."""
+"""The mark of a document that has passages."""
 
 
 def labels_of(index_id: int, generation: int, key: str, marks: str = "") -> Iterator[str]:
-    """`marks`: those of the marks above that hold."""
+    """Yield the labels of a document. `marks` contains those of `FOREIGN`, `WITH_ACL` and `LONG` that apply."""
     label = f"§{index_id}.{generation}"
     yield label
     for mark in marks:
@@ -38,7 +38,7 @@ def labels_of(index_id: int, generation: int, key: str, marks: str = "") -> Iter
 
 
 def places_query(index_id: int, generation: int, ranges: Ranges) -> str:
-    """As a tsquery: the documents of the generation that may lie in the ranges."""
+    """Return a tsquery for the documents of the generation whose keys may be in the ranges."""
     for levels in range(LABELLED_FOLDERS, -1, -1):
         folders = {_folder_of(keys, levels) for keys in ranges}
         if len(folders) <= MAX_PLACES:
@@ -52,7 +52,7 @@ def mark_query(index_id: int, generation: int, mark: str) -> str:
 
 
 def _folder_of(keys: KeyRange, levels: int) -> str:
-    """The folder that all of them lie in, at most so deep."""
+    """Return the deepest folder, of at most `levels` levels, that contains the whole key range."""
     folder = ""
     for name in keys.start.split("/")[:-1][:levels]:
         deeper = f"{folder}{name}/"

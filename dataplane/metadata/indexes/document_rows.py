@@ -1,4 +1,4 @@
-"""The documents of text indexes, as the builder writes them. Must not know: how they are searched, who may see them."""
+"""Writes and deletes the document rows of text indexes."""
 
 from __future__ import annotations
 
@@ -54,37 +54,37 @@ MARKED = statement(
     ) found ON true
     """
 )
-"""Objects that have a say themselves in who may read them."""
+"""Selects the objects whose owner or ACL affects who may read them."""
 
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """What one generation of an index keeps of an object, apart from its passages."""
+    """The data that one index generation stores for an object, apart from its passages."""
 
     key: str
     written: datetime
     words: str = ""
-    """A tsvector."""
+    """The document's words as a tsvector."""
     body: str | None = None
     reason: Reason | None = None
     detail: str | None = None
     marks: str = ""
-    """Of `document_labels`, which its object does not say."""
+    """The marks from `document_labels` that cannot be derived from the object's row."""
     passages: int = 0
     has_overflow: bool = False
     sequence: str = ""
-    """Its words in order and then its stems, for a search engine outside the database."""
+    """The document's words in order and then its stems, for a search engine outside the database."""
 
     @property
     def failure(self) -> str | None:
-        """Why a search may miss some of its text."""
+        """The reason why a search may miss some of the document's text, or None."""
         return self.detail if self.reason is not None and self.reason.is_failure else None
 
 
 async def write_documents(
     connection: Connection, index: TextIndex, generation: int, documents: Sequence[Document], gone: Sequence[str]
 ) -> None:
-    """Replaces these, and removes those whose keys have nothing to search any more."""
+    """Insert or replace documents and their field values, and remove the documents of the keys in `gone`."""
     await add_documents(connection, index, generation, documents)
     await write_entries(connection, index, generation, [*(each.key for each in documents), *gone])
     if gone:
@@ -97,7 +97,7 @@ async def write_documents(
 async def add_documents(
     connection: Connection, index: TextIndex, generation: int, documents: Sequence[Document]
 ) -> None:
-    """Replaces these; not the fields of their objects."""
+    """Insert or replace documents, without updating their field values."""
     if not documents:
         return
     await connection.execute(UNSYNCED)
@@ -132,7 +132,7 @@ async def add_documents(
 
 
 def marks_of(index: TextIndex, rows: Sequence[Sequence[Any]]) -> dict[str, str]:
-    """By key, of what `MARKED` has found."""
+    """Convert the result rows of `MARKED` to label marks by key."""
     return {
         key: f"{FOREIGN if is_foreign and index.owner else ''}{WITH_ACL if has_acl else ''}"
         for key, is_foreign, has_acl in rows

@@ -1,8 +1,8 @@
-"""Finding documents of text indexes by their words, within ranges of keys. Must not know: who may see them.
+"""Finds the documents of a text index that match a text query, within key ranges.
 
-Of a common word not all documents can be compared: then it is the newest that are, and which these are must not tell of
-documents that the caller may not read. So there are two ways to ask: within keys that all may be read the newest that
-fit are compared; within others those that fit among the newest, however many do.
+For a common word only the newest documents are ranked, and their selection must not leak information about documents
+that the caller may not read. There are therefore two kinds of query. In fully readable ranges, the newest matches are
+ranked. In other ranges, all matches among the newest documents are ranked, however many there are.
 """
 
 from __future__ import annotations
@@ -25,18 +25,21 @@ from dataplane.metrics import DATABASE_LIST
 
 
 class Bounds(NamedTuple):
-    """What one search looks at."""
+    """The limits on how much one search examines."""
 
     compared: int = 100_000
-    """Objects, without a text."""
+    """The maximum number of objects examined by a search without text."""
     ranked: int = 1_000
-    """Documents with the text, where all that fit may be read. Of more the newest are compared."""
+    """The maximum number of matches ranked in fully readable ranges. If there are more, the newest are ranked."""
     judged: int = 20_000
-    """Documents with any text, where each must be judged, or where the text is common."""
+    """The maximum number of documents examined if each needs an access check, or if the words are common."""
     sampled: int = 500
-    """The newest documents tell whether the words are common."""
+    """The number of newest documents that are sampled to decide whether the words are common."""
     common: int = 25
-    """So many of them have the words then. To find all that do would take a second in a million documents."""
+    """The number of sampled matches that makes the words common.
+
+    Finding all their matches would take a second in a million documents.
+    """
 
 
 BOUNDS: Final = Bounds()
@@ -50,7 +53,7 @@ NEWEST: Final = f"""
     """
 
 UNPACKED: Final = "setweight(words, 'D', '{}'::text[])"
-"""Changes nothing, but the words of a document are unpacked once, not for each question about them."""
+"""A no-op on `words` that makes PostgreSQL decompress the vector once instead of for every use."""
 
 
 def rank_by(parameter: str, normalization: int = 0) -> str:
@@ -59,9 +62,12 @@ def rank_by(parameter: str, normalization: int = 0) -> str:
 
 
 ALL_WORDS: Final = f"{rank_by('text', 1)} + {rank_by('lexemes', 1)}"
-"""PostgreSQL ranks a conjunction by how close its words are, and a disjunction by how often they occur."""
+"""The SQL for a document's rank.
+
+PostgreSQL ranks a conjunction by how close its words are, and a disjunction by how often they occur.
+"""
 _ALL_WORDS_IN_FORMAT_1: Final = rank_by("text", 1)
-"""Page tokens hold a rank, so this must equal the rank on the nodes that only know format 1."""
+"""The SQL for the rank in format 1. Page tokens hold a rank, so it must match on nodes that only know that format."""
 
 # The function, unlike the operator, cannot use the index: documents are read from the newest on, until enough fit.
 _NEWEST_CANDIDATES: Final = f"""
@@ -85,7 +91,7 @@ _ALL_CANDIDATES: Final = f"""
 
 
 def best_statement(fits: str, *, of_newest: bool, rank: str = ALL_WORDS) -> Statement:
-    """`fits`: a condition on the document `d`. `rank`: how well it fits, by its `words`."""
+    """Build the query that ranks matches. `fits` is a condition on the document `d`, and `rank` scores its `words`."""
     return statement(
         f"""
         SELECT rank::text, key, written FROM (
@@ -132,18 +138,18 @@ COUNT_MARKED = statement(
 
 class Match(NamedTuple):
     rank: str
-    """As PostgreSQL writes it: the greater the better."""
+    """The rank in PostgreSQL's text form. Higher is better."""
     key: str
     written: datetime
 
     @property
     def place(self) -> str:
-        """Among all matches, for `order_of`."""
+        """The match's position in the ranking, encoded for `order_of`."""
         return f"{self.rank} {self.key}"
 
 
 def order_of(place: str) -> tuple[float, str]:
-    """Matches are in this order."""
+    """Return the sort key for a `Match.place`: by descending rank, then by key."""
     rank, _, key = place.partition(" ")
     return -float(rank), key
 
@@ -151,11 +157,11 @@ def order_of(place: str) -> tuple[float, str]:
 class Matches(NamedTuple):
     found: list[Match]
     cut: bool
-    """Whether there may be more: of very many only the newest are compared."""
+    """Whether matches may be missing, because only the newest of very many were ranked."""
 
 
 class DocumentSearch:
-    """In one index: documents with a text, whose objects fit `wanted` and `suffix`. Raises `InvalidArgument`."""
+    """A text search in one index, limited to objects that match `wanted` and `suffix`. Raises `InvalidArgument`."""
 
     def __init__(
         self,
@@ -192,7 +198,7 @@ class DocumentSearch:
                 """
 
     async def among_readable(self, ranges: Ranges) -> Matches:
-        """Within keys that the caller may read, but for objects of other owners."""
+        """Return the matches in key ranges that the caller may read, excluding objects of other owners."""
         if not ranges:
             return Matches([], cut=False)
         where = self._where(ranges)
@@ -203,7 +209,7 @@ class DocumentSearch:
         return Matches(found, is_cut)
 
     async def to_judge(self, ranges: Ranges, mark: str = "") -> Matches:
-        """Within keys of which the caller may read some. `mark`: only objects that are marked so."""
+        """Return matches that each need an access check. With `mark`, search only the objects that have that mark."""
         if not ranges:
             return Matches([], cut=False)
         marked = self._marked(mark) if mark else ""
@@ -220,7 +226,7 @@ class DocumentSearch:
         return [Match(*row) for row in await self._read(query, where)]
 
     async def _are_many(self, where: Mapping[str, Any]) -> bool:
-        """Whether there are more than will be looked at one by one."""
+        """Return whether the ranges contain at least `Bounds.judged` documents."""
         [(count,)] = await self._read(COUNT, where)
         return bool(count >= self._bounds.judged)
 
@@ -232,7 +238,7 @@ class DocumentSearch:
         return mark_query(self._index.id, self._index.generation, mark)
 
     def _where(self, ranges: Ranges, marked: str = "") -> dict[str, Any]:
-        """`marked`: a mark of documents; otherwise those that are as readable as their keys."""
+        """Return the query parameters. `marked` selects documents by mark; by default, foreign objects are excluded."""
         condition = marked or f"!{self._marked(FOREIGN)}"
         places = places_query(self._index.id, self._index.generation, ranges)
         return {

@@ -1,4 +1,4 @@
-"""Texts of indexed documents for the model that makes vectors of them. Must not know: the model, where vectors lie."""
+"""Reads the texts of indexed documents for the embedding model."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class DocumentText(NamedTuple):
 
 
 class EmbeddedRows:
-    """Of the documents with a text in the generation that answers searches."""
+    """Queries on the documents that have text, in the generation that serves searches."""
 
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
@@ -70,21 +70,21 @@ class EmbeddedRows:
         return dict(await self._pool.read(WRITTEN, {**_of(index), "keys": TextArray(keys)}))
 
     async def after(self, index: TextIndex, key: str, limit: int) -> dict[str, datetime]:
-        """The next ones, in the order of their keys."""
+        """Return the write times of up to `limit` documents after `key`, in key order."""
         return dict(await self._pool.read(AFTER, {**_of(index), "after": key, "limit": limit}))
 
     async def texts(self, index: TextIndex, keys: Sequence[str], characters: int) -> list[DocumentText]:
-        """Their beginnings."""
+        """Return the first `characters` characters of each document's text."""
         asked = {**_of(index), "keys": TextArray(keys), "characters": characters}
         return [DocumentText(*row) for row in await self._pool.read(TEXTS, asked)]
 
     async def say_why(self, index: TextIndex, document: DocumentText, failure: str | None) -> None:
-        """Why it has no vector; None: it has one now."""
+        """Record why a document has no vector, or clear the reason if `failure` is None."""
         asked = {**_of(index), "key": document.key, "written": document.written, "failure": failure}
         await self._pool.execute(SAY_WHY, asked)
 
     async def remove_vectors(self, index: TextIndex, vectors_id: int, after: str, last: str | None) -> None:
-        """Of keys in between that have no document; None: up to the last one."""
+        """Delete the vectors without a document in the key range (`after`, `last`]. None means no upper bound."""
         between = {"vectors": vectors_id, "after": after, "last": BEYOND_ANY_KEY if last is None else last}
         await self._pool.execute(REMOVE_VECTORS, {**_of(index), **between})
 

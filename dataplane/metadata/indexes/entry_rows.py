@@ -1,5 +1,4 @@
-"""The fields of objects in indexes, written by the builder in the transactions that write documents. Must not know: who
-asks for an order."""
+"""Writes the sortable field values of indexed objects, in the transactions that write their documents."""
 
 from __future__ import annotations
 
@@ -49,11 +48,11 @@ class Entry(NamedTuple):
     key: str
     written: datetime
     texts: str
-    """Of its fields, as an array."""
+    """The sort keys of the object's fields, as a PostgreSQL array literal."""
 
 
 async def write_entries(connection: Connection, index: TextIndex, generation: int, keys: Collection[str]) -> None:
-    """Of these keys, as their objects are now."""
+    """Update or delete the entries of these keys to match their current objects."""
     if not index.definition.fields:
         return
     found = await connection.execute(OF_KEYS, {"bucket_id": index.bucket_id, "keys": TextArray([*keys])})
@@ -66,7 +65,7 @@ async def write_entries(connection: Connection, index: TextIndex, generation: in
 
 
 def entries_of(index: TextIndex, versions: Sequence[ObjectVersion]) -> list[Entry]:
-    """Of those that have fields."""
+    """Return an entry for each object that the index covers and that has a value for one of its fields."""
     fields, found = index.definition.fields.items(), []
     for version in versions if fields else ():
         if index.owner and version.owner not in ("", index.owner):
@@ -85,7 +84,7 @@ async def add_entries(connection: Connection, index: TextIndex, generation: int,
 
 
 def _array(texts: Sequence[str | None]) -> str:
-    """As PostgreSQL reads one from a text."""
+    """Format strings as a PostgreSQL array literal."""
     return f"{{{','.join(['NULL' if text is None else _quoted(text) for text in texts])}}}"
 
 

@@ -17,13 +17,13 @@ from dataplane.metadata.tasks.lease_guard import Lease, LeaseLostError, write_un
 FORMAT_1_LEASE: Final = "text-indexes"
 HOLDER: Final = "text index format 2"
 TTL_SECONDS: Final = 600
-"""After a rollback, older nodes start to index again within this time."""
+"""The lifetime of the fence. After a rollback, older nodes start to index again within this time."""
 RENEW_EVERY_SECONDS: Final = TTL_SECONDS // 10
 
 _OURS: Final = f"name = '{FORMAT_1_LEASE}' AND holder = '{HOLDER}'"
 _EXPIRY: Final = f"clock_timestamp() + interval '{TTL_SECONDS} seconds'"
 IS_FENCED: Final = f"EXISTS (SELECT FROM {LEASE} WHERE {_OURS})"
-"""An SQL condition. It also holds after the lease has expired, as long as nobody else has taken it."""
+"""The SQL condition that the fence is in place. It also holds after expiry, until another holder takes the lease."""
 
 IS_FRESH = statement(
     f"SELECT FROM {LEASE} WHERE {_OURS} AND expires > clock_timestamp() + interval '{TTL_SECONDS // 2} seconds'"

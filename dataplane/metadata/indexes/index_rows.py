@@ -1,4 +1,4 @@
-"""Which buckets have a text index, and how far each one is built. Must not know: documents, how they are found."""
+"""Stores the definitions and the build progress of text indexes."""
 
 from __future__ import annotations
 
@@ -67,7 +67,10 @@ ANY = statement(
 UNFINISHED = statement(f"SELECT EXISTS (SELECT FROM {TEXT_INDEX} WHERE building IS DISTINCT FROM active)")
 
 _FIELDS_ONLY: Final = {"fields": "only"}
-"""In the stored definition. Versions that know nothing of it refuse any other new member, and overlook this one."""
+"""The marker of a fields-only index in the stored definition.
+
+Older releases ignore this member, but reject any other new one.
+"""
 
 # What is there goes on answering searches until the new generation is complete, unless it lacks the words.
 PUT = statement(
@@ -135,7 +138,7 @@ COMPLETE = statement(
 
 
 def _remains(table: str) -> Statement:
-    """Jumps from one generation to the next, however many rows each has."""
+    """Build a query for the obsolete generations in a table. It skips from one generation to the next."""
     return statement(
         f"""
         WITH RECURSIVE found AS (
@@ -168,7 +171,7 @@ def _remove_remains(table: str) -> Statement:
 
 
 REMAINS: Final = [(_remains(table), _remove_remains(table)) for table in (INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE)]
-"""To find and to remove them."""
+"""The statements that find and delete obsolete generations, as one pair per table."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,12 +181,12 @@ class TextIndex:
     created: datetime
     definition: IndexDefinition
     generation: int
-    """What searches read; 0: none yet."""
+    """The generation that serves searches, or 0 if there is none yet."""
     building: int | None
     reached: str
-    """Where the building goes on: all keys before it are done."""
+    """The key at which the build resumes. All keys before it are indexed."""
     owner: str
-    """The bucket's tenant; "" where nobody has said it."""
+    """The name of the bucket's tenant, or "" if it was not recorded."""
     fields_since: int = 0
     """The first generation that has the fields of the definition."""
     whole_since: int = 0
@@ -194,12 +197,12 @@ class TextIndex:
 
     @property
     def generations(self) -> list[int]:
-        """Those that follow the changes of the bucket."""
+        """The generations that follow the changes of the bucket."""
         return [each for each in (self.generation, self.building) if each]
 
     @property
     def begun(self) -> list[int]:
-        """Those that have documents."""
+        """The generations that may already have documents."""
         return self.generations if self.reached else self.generations[: self.generation > 0]
 
 
@@ -215,17 +218,17 @@ class IndexRows:
         return [_read(row) for row in await self._pool.read(ALL, {})]
 
     async def any(self) -> tuple[bool, bool]:
-        """Whether there are indexes, and whether there is anything in them: what is in the last one outlives it."""
+        """Return whether any index exists, and whether any index data exists. Data outlives a deleted index."""
         [(indexes, contents)] = await self._pool.read(ANY, {})
         return bool(indexes), bool(contents)
 
     async def unfinished(self) -> bool:
-        """Whether any is being built."""
+        """Return whether any index is being built."""
         [(found,)] = await self._pool.read(UNFINISHED, {})
         return bool(found)
 
     async def put(self, bucket: BucketRecord, definition: IndexDefinition) -> None:
-        """Makes the index, or makes it anew by another definition."""
+        """Create the bucket's index, or start rebuilding it with this definition."""
         document = {"prefix": definition.prefix, "suffix": definition.suffix}
         parameters = {
             "bucket_id": bucket.id,
@@ -242,34 +245,34 @@ class IndexRows:
     # For the builder
 
     async def remove_of_retired(self, lease: Lease) -> None:
-        """The indexes of buckets that are gone."""
+        """Delete the indexes of deleted buckets."""
         await self._write(lease, REMOVE_OF_RETIRED, {})
 
     async def build_again(self, connection: Connection) -> None:
-        """All of them: changes were lost."""
+        """Start rebuilding all indexes, because changes were lost from the journal."""
         await connection.execute(BUILD_AGAIN)
 
     async def begin_anew(self, connection: Connection, ids: Collection[int]) -> None:
-        """Those whose words are gone."""
+        """Discard and rebuild the given indexes, whose words were lost from the word store."""
         await connection.execute(BEGIN_ANEW, {"ids": Int8Array([*ids])})
 
     async def remains(self) -> list[tuple[int, int]]:
-        """Indexes and generations of documents that no search reads any more."""
+        """Return the index ID and number of each obsolete generation that still has documents."""
         return [(index_id, generation) for index_id, generation in await self._pool.read(REMAINS[0][0], {})]
 
     async def reach(self, connection: Connection, index: TextIndex, key: str) -> None:
-        """All before `key` is done."""
+        """Record that the build has indexed all keys before `key`."""
         assert index.building is not None, "only what is being built has a place"
         reached = {"index_id": index.id, "generation": index.building, "reached": key}
         await connection.execute(REACH, reached)
 
     async def complete(self, lease: Lease, index: TextIndex) -> None:
-        """The new generation answers searches from now on."""
+        """Activate the newly built generation, so that it serves searches."""
         language = "" if index.definition.fields_only else index.definition.language
         await self._write(lease, COMPLETE, {"index_id": index.id, "generation": index.building, "language": language})
 
     async def remove_remains(self, lease: Lease, *, limit: int) -> int:
-        """Documents that no search reads any more; how many are gone."""
+        """Delete about `limit` rows of obsolete generations, and return how many were deleted."""
         gone = await self._write(lease, FORGET_TRIES, {})
         for remains, remove in REMAINS:
             for index_id, generation in await self._pool.read(remains, {}):

@@ -50,7 +50,7 @@ async def read_notes(
 
 
 async def read_first_notes(reads: Reads, index: TextIndex, *, documents: int) -> tuple[list[FileNote], bool]:
-    """Return the notes of the first so many documents, and whether the index has no others."""
+    """Return the notes among the first `documents` documents, and whether these are all documents of the index."""
     rows = await reads.read(AMONG_FIRST, _page(index, "", documents + 1))
     first = [row[:-1] for row in rows if row[-1] <= documents]
     notes = [FileNote(key, written, Reason(found), detail) for key, written, found, detail in first]

@@ -1,4 +1,4 @@
-"""Searching the objects of a bucket in the order of one of its index's fields. Must not know: who may see them."""
+"""Searches the objects of a bucket in the order of one of its index's fields."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from dataplane.metrics import DATABASE_LIST
 @dataclass(frozen=True, slots=True)
 class Order:
     place: int
-    """Of the field among those of the index, from 1."""
+    """The position of the field in the index definition, starting at 1."""
     descending: bool
 
 
@@ -30,13 +30,13 @@ class Ordered(NamedTuple):
     found: list[ObjectVersion]
     compared: int
     next_start: str | None
-    """None: there are no more."""
+    """The position at which the search continues, or None if there are no more objects."""
 
 
 class OrderedSearch:
-    """Finds what `wanted` and `suffix` say, without objects that have no such field; of the same value the key decides.
+    """A search for the objects that match `wanted` and `suffix`, sorted by a field and then by key.
 
-    Raises `InvalidArgument`.
+    Objects without the field are omitted. Raises `InvalidArgument` for an invalid filter.
     """
 
     def __init__(self, reads: Reads, index: TextIndex, order: Order, wanted: Filter, suffix: str) -> None:
@@ -54,7 +54,7 @@ class OrderedSearch:
         }
 
     async def stretch(self, ranges: Ranges, start: str, *, limit: int, most: int) -> Ordered:
-        """The first `limit` objects among the next `most` after the place `start`; "": from the first on."""
+        """Return up to `limit` matches among the next `most` entries after `start`, which is "" for the first page."""
         value, key = json.loads(start) if start else ("", "")
         parameters = {
             **self._parameters,
@@ -75,7 +75,10 @@ class OrderedSearch:
 
 
 def ordered_statement(order: Order, condition: str, *, goes_on: bool) -> Statement:
-    """As `search_statement`: the last entry that is compared is among the answers, without an object if none fits."""
+    """Build the query for one page in field order.
+
+    As in `search_statement`, the result includes the last entry examined, with no object if it does not match.
+    """
     field = f"sorted[{order.place}]"
     way, beyond = ("DESC", "<") if order.descending else ("ASC", ">")
     rest = f"AND ({field}, key) {beyond} (%(value)s::text, %(after_key)s::text)" if goes_on else ""

@@ -17,8 +17,11 @@ from dataplane.metadata.database.tables import INDEX_PASSAGE, statement
 from dataplane.metadata.indexes.document_labels import labels_of
 
 UNSYNCED = statement("SELECT set_config('synchronous_commit', 'off', true)")
-"""A crash of the database may lose the newest documents, but only together with the position up to which they were
-indexed. They are then indexed again, so no document waits for the disk."""
+"""Disables synchronous commit for the transaction.
+
+A database crash may lose the newest documents, but only together with the position up to which they were indexed. They
+are then indexed again.
+"""
 
 PUT = statement(
     f"""
@@ -58,7 +61,7 @@ class StoredPassage(NamedTuple):
     overflow: str
     """A tsvector of the words that the vocabulary of the document has no room for."""
     body: str | None
-    """None for the last passage, which holds the words of the key."""
+    """The passage's text. It is None for the last passage, which holds the words of the key."""
 
 
 async def put_passages(

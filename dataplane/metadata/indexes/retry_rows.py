@@ -1,4 +1,4 @@
-"""Documents that could not be read, and when they are tried again. Must not know: why they could not."""
+"""Schedules retries for the documents that the indexer could not read."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ FIRST_SECONDS: Final = 30
 FACTOR: Final = 4
 MOST_SECONDS: Final = 6 * 3600
 TRIES: Final = 8
-"""Within about a day. After them only a change of the object or a new index reads it again."""
+"""The maximum number of attempts, which span about a day.
+
+After that, the object is read again only if it changes or the index is rebuilt.
+"""
 
 # After the last try nothing is due any more: the row keeps the count until the document changes, is read or is gone.
 FAILED = statement(
@@ -55,7 +58,7 @@ FORGET_TRIES = statement(
 async def note_tries(
     connection: Connection, index: TextIndex, failed: Mapping[str, datetime], done: Sequence[str]
 ) -> None:
-    """Of keys that were read just now."""
+    """Schedule a retry for each `failed` key, and clear the retries of the `done` keys."""
     if done:
         await connection.execute(DONE, {"index_id": index.id, "keys": TextArray(done)})
     if failed:
@@ -69,7 +72,7 @@ async def are_due(pool: MetadataPool) -> bool:
 
 
 async def due_keys(pool: MetadataPool, bucket_ids: Sequence[int], *, limit: int) -> dict[int, list[str]]:
-    """By bucket."""
+    """Return up to `limit` keys that are due for a retry, by bucket ID."""
     keys: dict[int, list[str]] = {}
     for bucket_id, key in await pool.read(DUE, {"bucket_ids": Int8Array(bucket_ids), "limit": limit}):
         keys.setdefault(bucket_id, []).append(key)

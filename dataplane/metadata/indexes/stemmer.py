@@ -17,7 +17,7 @@ from dataplane.metadata.database.tables import statement
 
 CACHED_WORDS: Final = 50_000
 AT_ONCE: Final = 500
-"""The words of one statement. Their results are processed on the event loop."""
+"""The number of words per statement. Their results are processed on the event loop."""
 
 # A dictionary returns an empty array for a stop word, so the subscript gives NULL.
 STEMS = statement(

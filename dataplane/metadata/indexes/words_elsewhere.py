@@ -1,4 +1,4 @@
-"""What the database knows of documents whose words lie in another place. Must not know: which place."""
+"""Database queries for documents whose words are stored in an external search engine."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from dataplane.metadata.listings.key_ranges import Ranges
 from dataplane.metadata.listings.range_sql import range_parameters
 
 ELSEWHERE: Final = "~"
-"""Marks such documents, as `document_labels` has it."""
+"""The label mark of a document whose words are stored externally (see `document_labels`)."""
 
 # All documents of a generation are alike.
 FIRST = statement(
@@ -30,20 +30,23 @@ OLDER = statement(f"SELECT written FROM ({NEWEST} OFFSET %(judged)s::bigint LIMI
 
 
 async def are_elsewhere(reads: Reads, index_id: int, generation: int) -> bool:
-    """Whether the database finds no words of the generation."""
+    """Return whether the generation's words are stored outside the database."""
     asked = {"index_id": index_id, "generation": generation, "marked": mark_query(index_id, generation, ELSEWHERE)}
     rows = await reads.read(FIRST, asked)
     return bool(rows and rows[0][0])
 
 
 async def clock(reads: Reads) -> int:
-    """Milliseconds by the clock of the database, which all nodes share."""
+    """Return the database's current time in milliseconds since the epoch. All nodes share this clock."""
     [(now,)] = await reads.read(NOW, {})
     return int(now)
 
 
 async def newest_but(reads: Reads, index: TextIndex, ranges: Ranges, mark: str, count: int) -> datetime | None:
-    """When the newest document was written, but for `count` newer ones. `mark`: only those that are marked so."""
+    """Return the write time of the newest document after skipping `count`, or None if there is none.
+
+    With `mark`, only documents with that mark are considered.
+    """
     asked = {
         "index_id": index.id,
         "generation": index.generation,

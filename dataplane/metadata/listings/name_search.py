@@ -1,7 +1,7 @@
-"""Searching the current objects of a bucket by the words of their keys, without an index.
+"""Searches the current objects of a bucket by the words of their keys, without an index.
 
-The database discards ASCII keys that lack the query's words, and the rest are matched in Python, where the folding
-rules live. Must not know: who may see which objects.
+The database discards ASCII keys that lack the query's words. The rest are matched in Python, which implements the
+folding rules.
 """
 
 from __future__ import annotations
@@ -23,20 +23,22 @@ from dataplane.metrics import DATABASE_LIST
 
 FOLDED_PER_OBJECT: Final = 32
 SPLIT_PER_OBJECT: Final = 4
-"""Folding or splitting this many characters of a key counts as comparing one more object, which bounds the CPU time of
-a search however long the keys are."""
+"""The number of key characters whose folding or splitting counts as examining one more object.
+
+This bounds the CPU time of a search, however long the keys are.
+"""
 KEYS_PER_HIT: Final = 4
 MIN_KEYS: Final = 1_000
-"""One statement returns `KEYS_PER_HIT` keys for each wanted hit, but at least this many."""
+"""The minimum row limit of a statement, which otherwise returns `KEYS_PER_HIT` keys for each requested hit."""
 
 
 class _Candidate(NamedTuple):
     place: int
-    """How many keys were compared up to and including this one."""
+    """The number of keys examined up to and including this one."""
     key: str
     written: datetime
     is_possible: bool
-    """False for a last key that is returned only to mark where the next stretch starts."""
+    """Whether the key may match. False for a last key that only marks the start of the next stretch."""
 
 
 class NameSearch:

@@ -1,7 +1,6 @@
-"""Searching the current objects of a bucket by what their rows say: no index, no definition, nothing to pay on writes.
+"""Searches the current objects of a bucket by their metadata rows. It needs no index and adds no cost to writes.
 
-A search walks the keys in their order, so its pages are in that order too, and compares a bounded number of objects at
-a time. Must not know: who may see which of them.
+A search scans the keys in order, so its pages are in key order, and examines a bounded number of objects at a time.
 """
 
 from __future__ import annotations
@@ -24,12 +23,12 @@ from dataplane.metadata.versions.rows import BLOB_FIELDS, VERSION_FIELDS, read_v
 from dataplane.metrics import DATABASE_LIST
 
 COMPARED_AT_ONCE: Final = 20_000
-"""Objects that one statement compares: 40 ms of CPU, so that others have their turn."""
+"""The number of objects that one statement examines. That takes 40 ms of CPU, so other queries are not starved."""
 
 _FIELDS: Final = VERSION_FIELDS[:-3]
 assert VERSION_FIELDS[-3:] == ("encryption_key_id", "wrapped_key", "body")
 SELECTED: Final = columns(ObjectVersionRow, "key", *_FIELDS)
-"""Of a current object all but its content."""
+"""The columns of a current object, without its content."""
 _NO_CONTENT: Final = (None,) * (3 + len(BLOB_FIELDS))
 _NO_BLOB: Final = (None,) * len(BLOB_FIELDS)
 _CONTENT: Final = """
@@ -40,18 +39,20 @@ _CONTENT: Final = """
 
 @dataclass(frozen=True, slots=True)
 class Stretch:
-    """What one look at a range of keys came to."""
+    """The result of scanning one part of a key range."""
 
     found: tuple[ObjectVersion, ...]
-    """In the order of their keys; without content, unless it was asked for."""
+    """The matching objects in key order. They have no content unless it was requested."""
     compared: int
     next_start: str | None
-    """What the next look starts with; None: there are no more."""
+    """The key at which the next scan starts, or None if the range is exhausted."""
 
 
 class RowSearch:
-    """Finds what `wanted` and `suffix` say, in one bucket. Raises `InvalidArgument` for fields that cannot be compared
-    so."""
+    """A search for the objects of a bucket that match `wanted` and `suffix`.
+
+    Raises `InvalidArgument` if the filter uses a comparison that its field does not support.
+    """
 
     def __init__(self, reads: Reads, bucket_id: int, wanted: Filter, *, suffix: str = "") -> None:
         self._reads = reads
@@ -67,8 +68,10 @@ class RowSearch:
     async def stretch(
         self, keys: KeyRange, *, limit: int, most: int = COMPARED_AT_ONCE, content_bytes: int = 0
     ) -> Stretch:
-        """The first `limit` objects among the next `most`. Up to `content_bytes` in all, those whose contents lie in
-        their rows come with them."""
+        """Return up to `limit` matches among the next `most` objects.
+
+        Inline objects include their content, up to a total of `content_bytes`.
+        """
         parameters = {**self._parameters, "start": keys.start, "stop": keys.stop, "most": most, "limit": limit}
         if content_bytes:
             parameters["content_bytes"] = content_bytes
@@ -82,7 +85,7 @@ class RowSearch:
         return Stretch(found, place, after(key) if len(rows) == limit or place == most else None)
 
     async def among(self, written: Mapping[str, datetime]) -> dict[str, ObjectVersion]:
-        """Of these keys the objects that fit, by key, without those that were replaced since they were written."""
+        """Return the matching objects among these keys, except those replaced since the given write times."""
         parameters = {**self._parameters, "keys": TextArray([*written]), "written": TimeArray([*written.values()])}
         rows = await self._reads.read(among_statement(self._condition), parameters, timed_as=DATABASE_LIST)
         return {row[0]: self._version(row) for row in rows}
@@ -92,7 +95,7 @@ class RowSearch:
 
 
 def read_found(bucket_id: int, row: Sequence[Any]) -> ObjectVersion:
-    """`row`: what `SELECTED` selects."""
+    """Build an object version from a row with the `SELECTED` columns."""
     return read_version(bucket_id, row[0], (*row[1:], *_NO_CONTENT))
 
 
@@ -111,8 +114,11 @@ def among_statement(condition: str) -> Statement:
 
 
 def search_statement(condition: str, *, with_content: bool = False) -> Statement:
-    """The last row that is compared is among the answers, whether it fits or not: the next look begins there. Rows are
-    read whole only where they are answers, which saves a quarter of the time."""
+    """Build the query that scans a key range for objects that meet `condition`.
+
+    The result includes the last row examined, even if it does not match, because the next scan starts there. Only the
+    returned rows are read in full, which saves a quarter of the time.
+    """
     return statement(
         f"""
         SELECT place, fits, {SELECTED} {_CONTENT if with_content else ""} FROM (

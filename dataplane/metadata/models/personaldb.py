@@ -1,4 +1,4 @@
-"""PersonalDB: groups that share a SQLite database, what each agreed on, and the keys that certify it."""
+"""Models for PersonalDB: the groups that share a SQLite database, their entries, and the signing keys."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from dataplane.metadata.models.fields import ClockTimestamp, KeyField
 
 
 class PersonalDbKeyRow(models.Model):
-    """Ed25519. The newest that is not revoked signs; the public ones are kept for ever."""
+    """An Ed25519 key for signing entries. The newest unrevoked key signs, and public keys are never deleted."""
 
     id = models.BigAutoField(primary_key=True)
     created = models.DateTimeField(db_default=ClockTimestamp())
@@ -24,34 +24,37 @@ class PersonalDbKeyRow(models.Model):
 
 
 class PersonalDbGroupRow(models.Model):
-    """One that was deleted has no bucket any more, and goes when its entries are gone."""
+    """A group of devices that share a SQLite file. A deleted group has no bucket, and is removed after its entries."""
 
     id = models.BigAutoField(primary_key=True)
     bucket_id = models.BigIntegerField(null=True)
     created = models.DateTimeField(db_default=ClockTimestamp())
     head_index = models.BigIntegerField()
     snapshot_index = models.BigIntegerField(null=True)
-    """The newest entry with all rows, if there is one."""
+    """The number of the newest snapshot entry, if there is one."""
     held_bytes = models.BigIntegerField(db_default=0)
-    """Of its entries' payloads that are no objects, for quotas."""
+    """The total size of the payloads stored in the database rather than as objects, for quotas."""
     uid = models.UUIDField()
-    """What its entries call it: names may be given again."""
+    """The identifier by which entries refer to the group, because names can be reused."""
     name = KeyField()
     head_hash = models.TextField()
     tables = models.JSONField()
     """Columns and primary keys of the newest schema."""
     projections = models.JSONField(null=True)
-    """Files that are derived from it, by their keys. None: it never had any."""
+    """The definitions of the files derived from the group, by object key, or None if there are none."""
     projected_index = models.BigIntegerField(db_default=0)
-    """The entry that these files are at."""
+    """The last entry that the projection files include."""
     projected_readers = models.TextField(null=True)
-    """A hash of what relationships allowed their readers then."""
+    """A hash of the access that relationships gave the projections' readers when the files were written."""
     projection_fault = models.TextField(null=True)
-    """Why they could not be written."""
+    """The reason why the projection files could not be written."""
     projection_mandate = models.JSONField(null=True)
-    """Who defined them, as `dataplane.access.mandates` writes it. None for a definition of an earlier release."""
+    """The author of the projections, as `dataplane.access.mandates` writes it.
+
+    None if an earlier release stored them.
+    """
     projection_retry_at = models.DateTimeField(null=True)
-    """When files that were refused are tried again."""
+    """The time at which a rejected write of the projection files is retried."""
 
     class Meta:
         db_table = "personaldb_group"
@@ -64,10 +67,10 @@ class PersonalDbEntryRow(models.Model):
     group_id = models.BigIntegerField()
     index = models.BigIntegerField()
     statement = models.TextField()
-    """What was signed, word for word."""
+    """The exact text that was signed."""
     signature = models.BinaryField()
     payload = models.BinaryField(null=True)
-    """None: it is an object."""
+    """The payload, or None if it is stored as an object."""
 
     class Meta:
         db_table = "personaldb_entry"

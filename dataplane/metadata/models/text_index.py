@@ -10,12 +10,12 @@ from dataplane.metadata.models.fields import ClockTimestamp, KeyArrayField, KeyF
 class TextIndexRow(models.Model):
     """The text index of a bucket.
 
-    `active` is the generation that searches read, and `building` the newest one: while they differ, it is being built
-    and has all keys before `progress`. Documents of all other generations are remains, to be deleted.
+    `active` is the generation that searches read, and `building` the newest one. While they differ, `building` is being
+    built and has all keys before `progress`. Documents of all other generations are obsolete and will be deleted.
 
-    `generation` and `reached` are what `active` and `progress` are to nodes that only know format 1. Such a generation
-    answers until its successor is complete. Then `generation` is 0, so those nodes refuse searches, and they find an
-    unstarted build if they ever index again.
+    Nodes that only know format 1 use `generation` and `reached` instead of `active` and `progress`. Such a generation
+    serves searches until its successor is complete. Then `generation` is 0, so those nodes refuse searches, and they
+    find an unstarted build if they ever index again.
     """
 
     id = models.BigAutoField(primary_key=True)
@@ -26,9 +26,9 @@ class TextIndexRow(models.Model):
     building = models.IntegerField(null=True)
     reached = KeyField(db_default="")
     owner = models.TextField(db_default="")
-    """The tenant of the bucket, as objects name theirs."""
+    """The name of the bucket's tenant, in the form in which objects record their owner."""
     fields = models.JSONField(db_default=[])
-    """Those by which results can be ordered, with their types: not in `definition`, since older nodes read that."""
+    """The sortable fields and their types. They are not in `definition`, because older nodes parse that."""
     fields_since = models.IntegerField(db_default=0)
     """The first generation that has these fields."""
     whole_since = models.IntegerField(db_default=0)
@@ -48,8 +48,8 @@ class TextIndexRow(models.Model):
 class IndexDocumentRow(models.Model):
     """One object in one generation of an index.
 
-    `words` also has labels that say which generation it is and in which folders the object lies: a search finds its
-    place within the index. `written` is the object's time: a document whose object has another one by now is stale.
+    `words` includes labels for the generation and the object's folders, so that the full-text index can filter by them.
+    `written` is the object's modification time; the document is stale if that time has changed.
 
     For a document with passages, `words` is its vocabulary, without the positions that phrases need.
     """
@@ -103,8 +103,11 @@ class IndexPassageRow(models.Model):
 
 
 class IndexEntryRow(models.Model):
-    """One object in one generation of an index that has fields: `sorted` has a text for each, NULL where the object has
-    no such value. There is an index for each place in it: see the migration."""
+    """The sortable field values of one object in one generation of an index.
+
+    `sorted` has a sort key for each field, or NULL if the object has no value for it. The migration creates a database
+    index for each array position.
+    """
 
     pk = models.CompositePrimaryKey("index_id", "generation", "key")
     index_id = models.BigIntegerField()
@@ -118,7 +121,7 @@ class IndexEntryRow(models.Model):
 
 
 class IndexRetryRow(models.Model):
-    """A document that could not be read, though it may be later. `due` is NULL after the last try."""
+    """A document that could not be read and is scheduled for a retry. `due` is NULL after the last attempt."""
 
     pk = models.CompositePrimaryKey("index_id", "key")
     index_id = models.BigIntegerField()

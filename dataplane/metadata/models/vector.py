@@ -1,4 +1,4 @@
-"""Vectors to search by similarity: buckets of a tenant, indexes in them, and what the indexes hold."""
+"""Models for similarity search: a tenant's vector buckets, their indexes, and the vectors in them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ class VectorBucketRow(models.Model):
     created = models.DateTimeField(db_default=ClockTimestamp())
     name = KeyField()
     index_mode = models.TextField(db_default="CLASSIC")
-    """Of new indexes that do not say."""
+    """The default mode of new indexes."""
     tags = models.JSONField(db_default={})
     policy = models.TextField(null=True)
 
@@ -23,19 +23,19 @@ class VectorBucketRow(models.Model):
 
 
 class VectorIndexRow(models.Model):
-    """One that was deleted has no bucket any more, and goes when its vectors are gone."""
+    """A vector index. A deleted index has no bucket, and is removed after its vectors."""
 
     id = models.BigAutoField(primary_key=True)
     bucket = models.ForeignKey(VectorBucketRow, models.DO_NOTHING, null=True, db_index=False)
     created = models.DateTimeField(db_default=ClockTimestamp())
     dimension = models.IntegerField()
     has_graph = models.BooleanField(db_default=False)
-    """Whether its vectors have an index of their own, by their distances."""
+    """Whether an HNSW graph has been built for the index's vectors."""
     name = KeyField()
     metric = models.TextField()
     mode = models.TextField()
     hidden_keys = models.JSONField()
-    """Keys of metadata that no filter can name."""
+    """The non-filterable metadata keys."""
     tags = models.JSONField(db_default={})
 
     class Meta:
@@ -49,9 +49,9 @@ class VectorItemRow(models.Model):
     key = KeyField()
     embedding = RealArrayField()
     metadata = models.JSONField()
-    """What filters can name."""
+    """The filterable metadata."""
     hidden = models.JSONField(null=True)
-    """The rest of the metadata."""
+    """The non-filterable metadata."""
 
     class Meta:
         db_table = "vector_item"

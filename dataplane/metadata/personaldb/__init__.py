@@ -1,1 +1,1 @@
-"""Groups that share a SQLite database, in the regional database: heads, entries, and the keys that certify them."""
+"""Stores PersonalDB groups, their entries and the signing keys in the regional database."""

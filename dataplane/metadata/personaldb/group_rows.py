@@ -1,7 +1,7 @@
-"""Rows of PersonalDB groups and their entries.
+"""Reads and writes the rows of PersonalDB groups and their entries.
 
-An entry and the group's new head are one statement that does nothing where the head has moved. A group that was deleted
-keeps its row without a bucket until its entries are gone. Must not know: what entries say.
+One statement inserts an entry and advances the group's head, and does nothing if the head has moved. A deleted group
+keeps its row, without a bucket, until its entries have been deleted.
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ class Group:
     head_hash: str
     tables: dict[str, Any]
     snapshot_index: int | None
-    """The newest entry with all rows."""
+    """The number of the newest snapshot entry, if there is one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +111,7 @@ class StoredEntry:
     statement: str
     signature: bytes
     payload: bytes | None
-    """None: it is an object."""
+    """The payload, or None if it is stored as an object."""
 
     @property
     def hash(self) -> str:
@@ -137,12 +137,12 @@ class GroupRows:
         self.projections = ProjectionRows(pool)
 
     async def create(self, bucket_id: int, name: str, uid: str, tables: dict[str, Any], entry: StoredEntry) -> bool:
-        """With its first entry. False where there is one of this name."""
+        """Create a group with its first entry. Return False if the name is taken or the bucket has been deleted."""
         new = {"bucket_id": bucket_id, "name": name, "uid": uid, "tables": json.dumps(tables)}
         return bool(await self._pool.execute(CREATE, new | _parameters(entry)))
 
     async def find(self, bucket_id: int, name: str) -> Group:
-        """Raises `NoSuchKey`."""
+        """Return the group with this name. Raises `NoSuchKey` if there is none."""
         rows = await self._pool.read(FIND, {"bucket_id": bucket_id, "name": name})
         if not rows:
             raise NoSuchKey(name)
@@ -160,9 +160,9 @@ class GroupRows:
         is_snapshot: bool = False,
         payload_object: PayloadObject | None = None,
     ) -> bool:
-        """Return False if `previous` is not the head, the group is gone, or the payload's object was replaced.
+        """Append an entry. `tables` are those of a new schema.
 
-        `tables` are those of a new schema.
+        Return False if `previous` is not the head, the group was deleted, or the payload's object was replaced.
         """
         new: dict[str, Any] = {"group_id": group.id, "index": index, "previous": previous}
         new |= {"tables": None if tables is None else json.dumps(tables), "is_snapshot": is_snapshot}
@@ -176,12 +176,12 @@ class GroupRows:
         return await self._pool.transaction(add_if_current, what="an entry of a PersonalDB group")
 
     async def page(self, group: Group, after: int, limit: int = PAGE_ENTRIES) -> list[StoredEntry]:
-        """Those that follow, of some megabytes; at least one if there are any."""
+        """Return the entries that follow `after`, up to `PAGE_BYTES` of payload, but at least one if any exists."""
         asked = {"group_id": group.id, "after": after, "limit": limit, "bytes": PAGE_BYTES}
         return [_entry(row) for row in await self._pool.read(PAGE, asked)]
 
     async def delete(self, bucket_id: int, name: str) -> None:
-        """And what an interrupted deletion has left. Raises `NoSuchKey`."""
+        """Delete a group and its entries, and finish interrupted deletions. Raises `NoSuchKey` if there is none."""
         if not await self._pool.execute(LET_GO, {"bucket_id": bucket_id, "name": name}):
             raise NoSuchKey(name)
         for (group_id,) in await self._pool.fetch(LIST_LET_GO, {}):

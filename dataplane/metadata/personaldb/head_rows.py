@@ -1,4 +1,4 @@
-"""How far many groups are, in one statement."""
+"""Reads the heads of many PersonalDB groups in one statement."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ HEADS = statement(
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Of the last entry."""
+    """The index and the hash of a group's last entry."""
 
     index: int
     hash: str
@@ -29,6 +29,6 @@ class HeadRows:
         self._pool = pool
 
     async def places(self, group_ids: Collection[int]) -> Mapping[int, Place]:
-        """Without groups that are gone."""
+        """Return the head of each group by ID. Deleted groups are omitted."""
         rows = await self._pool.read(HEADS, {"ids": list(group_ids)})
         return {group_id: Place(index, head_hash) for group_id, index, head_hash in rows}

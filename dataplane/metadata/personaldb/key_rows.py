@@ -1,4 +1,4 @@
-"""Rows of the keys that certify entries. Must not know: how keys are made or encrypted."""
+"""Reads and writes the rows of the keys that sign PersonalDB entries."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class KeyRows:
         await self._pool.execute(ADD, new)
 
     async def all(self) -> list[StoredKey]:
-        """The newest last."""
+        """Return all keys, oldest first."""
         return [
             StoredKey(name, bytes(public_key), server_key_id, bytes(sealed_key), revoked)
             for name, public_key, server_key_id, sealed_key, revoked in await self._pool.read(LIST, {})

@@ -1,4 +1,4 @@
-"""Which files are derived from PersonalDB groups, and how far they are. Must not know: what definitions say."""
+"""Stores the definitions and the progress of projections, which are files derived from PersonalDB groups."""
 
 from __future__ import annotations
 
@@ -67,12 +67,12 @@ FIRST_MISSING = statement(
 class Projected:
     definition: dict[str, Any]
     index: int
-    """The entry that the files are at; 0 until they are written."""
+    """The last entry that the files include, or 0 until they are written."""
     fault: str | None = None
     readers: str | None = None
-    """Fingerprint of what relationships allowed their readers; None where they have none."""
+    """A fingerprint of the access that relationships gave the files' readers, or None if there are no readers."""
     mandate: dict[str, Any] | None = None
-    """Who defined the files. None for a definition of an earlier release."""
+    """The author of the definition, or None if an earlier release stored it."""
 
 
 class ProjectionRows:
@@ -89,16 +89,16 @@ class ProjectionRows:
         return Projected({}, 0)
 
     async def due(self) -> list[tuple[int, str]]:
-        """Groups whose files are behind, as bucket and name."""
+        """Return the bucket ID and name of groups whose projections are out of date."""
         return [(bucket_id, name) for bucket_id, name in await self._pool.read(DUE, {})]
 
     async def with_readers(self, after: int, limit: int) -> list[tuple[int, int, str]]:
-        """Groups whose files depend on relationships, as id, bucket and name."""
+        """Return the ID, bucket ID and name of groups whose projections depend on relationships."""
         rows = await self._pool.read(WITH_READERS, {"after": after, "limit": limit})
         return [(number, bucket_id, name) for number, bucket_id, name in rows]
 
     async def reach(self, group_id: int, projected: Projected) -> None:
-        """Unless the definition is another one by now."""
+        """Record the progress of a group's projections, unless their definition has been replaced."""
         given = {"index": projected.index, "fault": projected.fault, "readers": projected.readers}
         await self._pool.execute(REACH, {**_unchanged(group_id, projected), **given})
 
@@ -107,12 +107,12 @@ class ProjectionRows:
         await self._pool.execute(POSTPONE, {**_unchanged(group_id, projected), "fault": fault, "seconds": seconds})
 
     async def first_missing(self, group_id: int, index: int) -> str | None:
-        """The statement of the first entry that the files lack."""
+        """Return the statement of the entry that follows `index`, or None if there is none."""
         rows = await self._pool.read(FIRST_MISSING, {"group_id": group_id, "index": index})
         return str(rows[0][0]) if rows else None
 
 
 def _unchanged(group_id: int, projected: Projected) -> dict[str, Any]:
-    """Return the parameters that match the group only if nobody has put another definition since `projected`."""
+    """Return the parameters that match the group only if it still has the definition of `projected`."""
     mandate = None if projected.mandate is None else json.dumps(projected.mandate)
     return {"group_id": group_id, "definition": json.dumps(projected.definition), "mandate": mandate}

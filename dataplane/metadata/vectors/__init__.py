@@ -1,1 +1,1 @@
-"""Vectors to search by similarity, in the regional database: their rows, and the statements that find the nearest."""
+"""Stores vectors in the regional database, and runs nearest-neighbour queries on them."""

@@ -1,7 +1,7 @@
-"""Rows of vector buckets and of the indexes in them.
+"""Reads and writes the rows of vector buckets and their indexes.
 
-An index that was deleted keeps its row without a bucket until its vectors are gone (`removal.py`): its name is free at
-once. A bucket's row cannot go while an index refers to it.
+A deleted index keeps its row, without a bucket, until `upkeep.py` has removed its vectors. Its name is free
+immediately. A bucket's row cannot be deleted while an index refers to it.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, beyond
 from dataplane.metadata.vectors.values import IndexDefinition, Metric, Mode, VectorBucket, VectorIndex
 
 MOST_BUCKETS: Final = 10_000
-"""Of a tenant, as S3 Vectors has it."""
+"""The maximum number of vector buckets per tenant, as in S3 Vectors."""
 MOST_INDEXES: Final = 10_000
-"""In a bucket."""
+"""The maximum number of indexes per vector bucket."""
 
 _BUCKET: Final = "id, tenant_id, name, created, index_mode, tags, policy"
 _INDEX: Final = (
@@ -107,7 +107,10 @@ LET_GO_OF_INDEX = statement(f"UPDATE {VECTOR_INDEX} SET bucket_id = NULL WHERE i
 
 
 class BucketRows:
-    """`NoSuchResource` where a name is not there; `AlreadyExists`, `InUse` and `QuotaExceeded` as they say."""
+    """Database operations on vector buckets and indexes.
+
+    Methods raise `NoSuchResource` for an unknown name, and `AlreadyExists`, `InUse` or `QuotaExceeded` as applicable.
+    """
 
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
@@ -144,11 +147,11 @@ class BucketRows:
             raise InUse("vector bucket", bucket.name, "indexes") from None
 
     async def tenants(self) -> list[int]:
-        """Who has any."""
+        """Return the IDs of the tenants that have vector buckets."""
         return [tenant_id for (tenant_id,) in await self._pool.read(TENANTS, {})]
 
     async def delete_of_tenant(self, tenant_id: int) -> None:
-        """With all indexes in them."""
+        """Delete all vector buckets of a tenant, with their indexes."""
         await self._pool.execute(DELETE_OF_TENANT, {"tenant_id": tenant_id})
 
     async def add_index(self, bucket: VectorBucket, new: IndexDefinition) -> None:

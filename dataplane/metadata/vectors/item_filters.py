@@ -1,6 +1,6 @@
-"""Filters of vector searches as conditions in SQL on the metadata of vectors. Every name and value is a parameter.
+"""Translates the filters of vector searches to SQL conditions on the vectors' metadata.
 
-A list in the metadata is equal to each of its elements. Must not know: which vectors are looked at.
+Every name and value is passed as a parameter. A list in the metadata is equal to each of its elements.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _RANGES: Final = {Operator.GT: ">", Operator.GTE: ">=", Operator.LT: "<", Operat
 
 
 class ItemFilter:
-    """`condition` for WHERE, with its `parameters`."""
+    """A filter compiled to a `condition` for a WHERE clause, with its `parameters`."""
 
     def __init__(self, wanted: Filter) -> None:
         self.parameters: dict[str, Any] = {}
@@ -44,7 +44,7 @@ class ItemFilter:
                 return self._in_range(name, _RANGES[operator], values[0])
 
     def _equals(self, name: str, values: tuple[Scalar, ...]) -> str:
-        """In the words that the index on the metadata knows."""
+        """Return an equality condition in terms of `@>`, so that it can use the index on the metadata."""
         documents = [json.dumps({name: found}) for value in values for found in (value, [value])]
         return " OR ".join(f"metadata @> {self._add(document)}::text::jsonb" for document in documents)
 
@@ -68,7 +68,7 @@ class ItemFilter:
 
 
 def require_filterable(index: VectorIndex, wanted: Filter) -> None:
-    """Raises `InvalidArgument`."""
+    """Raise `InvalidArgument` if the filter uses a non-filterable metadata key."""
     hidden = sorted(fields_of(wanted).intersection(index.hidden_keys))
     if hidden:
         raise InvalidArgument(

@@ -1,4 +1,4 @@
-"""Vectors by their keys: put, read, delete, list."""
+"""Stores, reads, deletes and lists vectors by key."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ DELETE = statement(f"DELETE FROM {VECTOR_ITEM} WHERE index_id = %(index_id)s::bi
 
 
 class VectorsUnavailable(Unavailable):
-    """The database lacks what compares vectors."""
+    """The pgvector extension is not installed in the database."""
 
     def __init__(self) -> None:
         super().__init__(
@@ -69,13 +69,16 @@ async def needs_pgvector() -> AsyncIterator[None]:
 
 
 class ItemRows:
-    """Raises `NoSuchResource` where the index was deleted meanwhile, and `VectorsUnavailable`."""
+    """Database operations on the vectors of an index.
+
+    `put` raises `NoSuchResource` if the index was deleted concurrently, and `VectorsUnavailable` without pgvector.
+    """
 
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
     async def put(self, index: VectorIndex, vectors: Collection[NewVector]) -> None:
-        """All or none; in place of those that have the same keys, of which none may come twice."""
+        """Insert or replace vectors atomically. Their keys must be distinct."""
         ordered = sorted(vectors, key=lambda vector: vector.key)  # two that write the same ones never wait in a ring
         new = {
             "index_id": index.id,
@@ -89,7 +92,7 @@ class ItemRows:
                 raise NoSuchResource("vector index", index.name)
 
     async def get(self, index: VectorIndex, keys: Collection[str], wanted: Wanted) -> list[Vector]:
-        """Those that there are, in the order of `keys`."""
+        """Return the vectors that exist, in the order of `keys`."""
         asked = {"index_id": index.id, "keys": TextArray(list(keys)), **_parts(wanted)}
         found = {row[0]: _vector(row) for row in await self._pool.read(GET, asked)}
         return [found[key] for key in dict.fromkeys(keys) if key in found]

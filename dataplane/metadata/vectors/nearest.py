@@ -1,8 +1,8 @@
-"""Finds the vectors nearest to another one.
+"""Finds the nearest neighbours of a vector.
 
-Distances to some thousand vectors are computed quickly enough, and exactly. A large index also has a graph (HNSW, of
-pgvector), which answers nearly as well from a small part of it; but where a filter leaves few vectors, the graph mostly
-leads to others, so these are compared one by one.
+An exact search is fast enough for a few thousand vectors. A large index also has a pgvector HNSW graph, which gives
+nearly the same result from a small part of the index. With a selective filter the graph mostly leads to vectors that do
+not match, so the matching ones are searched exactly instead.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ from dataplane.metadata.vectors.item_rows import needs_pgvector
 from dataplane.metadata.vectors.values import Metric, Nearest, Vector, VectorIndex
 
 COMPARED_AT_MOST: Final = 20_000
-"""Vectors that a filter may leave for an exact answer where there is a graph."""
+"""The maximum number of filtered vectors that are searched exactly in an index with a graph."""
 CANDIDATES: Final = 2
-"""For each vector of the answer the graph is asked for so many: it knows the numbers with half of their precision."""
+"""The number of candidates fetched from the graph per result, because the graph uses half precision."""
 
 _OPERATORS: Final = {Metric.COSINE: "<=>", Metric.EUCLIDEAN: "<->"}
 
 _AMONG: Final = f"key >= %(first)s::text AND key < %(last)s::text AND {IN_RANGES}"
-"""The first two conditions are for the primary key."""
+"""The SQL condition for the key ranges. Its first two comparisons let PostgreSQL use the primary key."""
 
 PREPARE = statement(
     """
@@ -42,7 +42,7 @@ PREPARE = statement(
 
 
 async def find_nearest(pool: MetadataPool, index: VectorIndex, question: Nearest) -> list[Vector]:
-    """The nearest first, those at the same distance by their keys. Raises `InvalidArgument`."""
+    """Return the nearest vectors, ordered by distance and then by key. Raises `InvalidArgument` for a bad filter."""
     require_filterable(index, question.wanted)
     if not question.keys:
         return []
@@ -117,7 +117,7 @@ def _ranking(index: VectorIndex, selection: str) -> str:
 
 
 def half_precision(index: VectorIndex) -> str:
-    """What the graph is made of; searches must say the same."""
+    """Return the SQL expression that the graph indexes. Queries must use the same expression."""
     return f"embedding::halfvec({index.dimension:d})"
 
 

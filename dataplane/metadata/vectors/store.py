@@ -1,4 +1,4 @@
-"""`VectorStore`: all that there is to do with vectors, over one pool of connections."""
+"""Provides all operations on vector buckets, indexes and vectors over one connection pool."""
 
 from __future__ import annotations
 

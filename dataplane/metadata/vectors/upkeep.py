@@ -1,4 +1,4 @@
-"""What vector indexes need afterwards: a graph for each large one, and the removal of those that were deleted."""
+"""Maintains vector indexes: builds an HNSW graph for each large index, and removes deleted indexes."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from dataplane.metadata.vectors.values import Metric, Mode, VectorIndex
 logger = logging.getLogger(__name__)
 
 GRAPH_FROM: Final = 10_000
-"""Vectors; fewer are compared one by one in some ten milliseconds."""
+"""The number of vectors above which an index gets a graph. An exact search of fewer takes tens of milliseconds."""
 MOST_DIMENSIONS: Final = 4_000
-"""That pgvector can make a graph of."""
+"""The maximum dimension for which pgvector can build a graph."""
 BUILD_SECONDS: Final = 6 * 3600.0
 BUILD_MEMORY: Final = "512MB"
 REMOVED_AT_ONCE: Final = 5_000
@@ -72,12 +72,15 @@ class VectorUpkeep:
         return VectorIndex(number, "", name, created, dimension, Metric(metric), Mode(mode), (), {}, has_graph=False)
 
     async def written(self) -> int:
-        """How many vectors have been written so far, about: it only grows, unless the server crashes."""
+        """Return the approximate number of vectors written so far. It only grows, unless the database crashes."""
         [(count,)] = await self._pool.read(WRITTEN, {})
         return int(count)
 
     async def make_graph(self, index: VectorIndex) -> bool:
-        """Beside searches and writes, which go on. False behind a pooler: there no statement may take so long."""
+        """Build the index's graph without blocking searches and writes.
+
+        Return False behind a connection pooler, which does not allow such a long statement.
+        """
         name = f"{_GRAPH}{index.id:d}"
         made = await self._work_long(
             f"DROP INDEX CONCURRENTLY IF EXISTS {name}",  # one that was left halfway
@@ -105,16 +108,16 @@ class VectorUpkeep:
         return True
 
     async def deleted(self) -> int | None:
-        """An index whose vectors are still there."""
+        """Return the ID of a deleted index that has not been removed yet, or None."""
         rows = await self._pool.read(DELETED, {})
         return rows[0][0] if rows else None
 
     async def remove_graph(self, index_id: int) -> None:
-        """Must come before the vectors: nobody asks it, and each removal would change it."""
+        """Drop the graph of a deleted index. Call it before `remove`, or each deletion would update the graph."""
         await self._work_long(f"DROP INDEX CONCURRENTLY IF EXISTS {_GRAPH}{index_id:d}")
 
     async def remove(self, index_id: int) -> bool:
-        """Some of the vectors, and with the last ones the index. Whether that was all."""
+        """Delete a batch of vectors, and the index itself after the last batch. Return whether it is finished."""
 
         async def work(connection: Connection) -> bool:
             # Under the lock no put begins any more, and those that had begun are seen.

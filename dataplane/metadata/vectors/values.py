@@ -1,4 +1,4 @@
-"""What vectors are kept in and how they are asked for. Pure."""
+"""Value types for vector buckets, indexes, vectors and queries."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Metric(enum.StrEnum):
 
 
 class Mode(enum.StrEnum):
-    """As S3 Vectors has them. Here both give the exact answer where a filter leaves few vectors."""
+    """The index modes of S3 Vectors. In Anvil, both return exact results if a filter matches few vectors."""
 
     CLASSIC = "CLASSIC"
     ENHANCED = "ENHANCED"
@@ -42,7 +42,7 @@ class IndexDefinition:
     metric: Metric
     mode: Mode
     hidden_keys: Sequence[str] = ()
-    """Keys of metadata that no filter can name."""
+    """The non-filterable metadata keys."""
     tags: Mapping[str, str] | None = None
 
 
@@ -58,16 +58,16 @@ class VectorIndex:
     hidden_keys: Sequence[str]
     tags: Mapping[str, str]
     has_graph: bool
-    """Whether its vectors have an index of their own, by their distances."""
+    """Whether an HNSW graph has been built for the index's vectors."""
     policy: str | None = None
-    """Its bucket's."""
+    """The policy of the index's bucket."""
 
 
 @dataclass(frozen=True, slots=True)
 class NewVector:
     key: str
     embedding: str
-    """As `[0.5, 1]`: what the client sent, and what PostgreSQL reads."""
+    """The vector as text such as `[0.5, 1]`, the form that clients send and PostgreSQL parses."""
     metadata: Mapping[str, Any]
     hidden: Mapping[str, Any]
 
@@ -82,7 +82,7 @@ class Vector:
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """Which parts of a vector an answer has."""
+    """The parts of a vector to include in a response."""
 
     embedding: bool = False
     metadata: bool = False
@@ -93,14 +93,14 @@ KEY_ONLY: Final = Wanted()
 
 @dataclass(frozen=True, slots=True)
 class Nearest:
-    """A question: the `count` vectors nearest to `embedding` among those that fit `wanted`."""
+    """A query for the `count` vectors nearest to `embedding` among those that match `wanted`."""
 
     embedding: str
     count: int
     wanted: Filter = EVERYTHING
     metadata: bool = False
     keys: Ranges = ALL_KEYS
-    """Where the keys of the vectors may be."""
+    """The key ranges to search."""
     after: tuple[float, str] | None = None
     """The distance and key of the last vector of the previous page."""
     page_size: int | None = None
@@ -108,13 +108,13 @@ class Nearest:
 
     @property
     def is_narrow(self) -> bool:
-        """Whether some vectors of the index are left out."""
+        """Whether the query is restricted by a filter or by key ranges."""
         return self.wanted != EVERYTHING or self.keys != ALL_KEYS
 
 
 @dataclass(frozen=True, slots=True)
 class Segment:
-    """One of `count` parts that a listing is divided into, for those who read in parallel."""
+    """One of the `count` parts into which a listing is divided for parallel readers."""
 
     number: int = 0
     count: int = 1
