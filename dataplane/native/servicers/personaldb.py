@@ -1,4 +1,4 @@
-"""`anvil.v1.PersonalDbService`: groups that share a SQLite file, as S3's port has them."""
+"""Implements `anvil.v1.PersonalDbService`, which serves the same shared SQLite files as the S3 endpoint."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`anvil.v1.SearchService`: searches, and the text indexes of buckets."""
+"""Implements `anvil.v1.SearchService`, which searches buckets and manages their text indexes."""
 
 from __future__ import annotations
 
