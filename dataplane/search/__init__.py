@@ -1,1 +1,1 @@
-"""Searches of buckets: pages of objects that fit and that the caller may read."""
+"""Searches buckets, and returns pages of the matching objects that the caller may read."""

@@ -1,7 +1,7 @@
-"""`DocumentVectors`: where the vectors lie that a model has made of indexed documents.
+"""Stores the embedding vectors of indexed documents.
 
-Each text index has a vector bucket, with a vector index for each model under the keys of its documents. It belongs to a
-tenant that there is not, so nobody reaches it by S3 Vectors. Must not know: when documents are embedded, who searches.
+Each text index has a vector bucket with one vector index per model, keyed by the documents' keys. The bucket belongs to
+a nonexistent tenant, so it cannot be reached through S3 Vectors.
 """
 
 from __future__ import annotations
@@ -17,7 +17,10 @@ from dataplane.metadata.vectors.store import VectorStore
 from dataplane.metadata.vectors.values import IndexDefinition, Metric, Mode, Vector, VectorIndex
 
 FIRST_TENANT: Final = 1 << 62
-"""Of the text index 0. Tenants never have such numbers, so these do not count as deleted."""
+"""The offset from a text index's ID to its synthetic tenant ID.
+
+Real tenants never have such IDs, so these are not treated as deleted tenants.
+"""
 _WRITTEN: Final = "written"
 _BUCKET: Final = "documents"
 _NAMELESS: Final = "default"
@@ -25,7 +28,7 @@ _MODELS: Final = 100
 
 
 def of_object(written: datetime) -> dict[str, str]:
-    """What a vector says of the object whose text it was made of."""
+    """Return the vector metadata that records the write time of the embedded object."""
     return {_WRITTEN: written.astimezone(UTC).isoformat()}
 
 
@@ -41,14 +44,14 @@ class DocumentVectors:
         self._name = model or _NAMELESS
 
     async def of(self, index: TextIndex) -> VectorIndex | None:
-        """None: no document has a vector of this model yet."""
+        """Return the vector index for this model, or None if no document has been embedded with it yet."""
         try:
             return await self.store.buckets.index(FIRST_TENANT + index.id, _BUCKET, self._name)
         except NoSuchResource:
             return None
 
     async def make(self, index: TextIndex, dimension: int) -> VectorIndex:
-        """For vectors of so many numbers; in place of one that the same name stood for."""
+        """Create the model's vector index with this dimension, replacing any existing one."""
         buckets, tenant = self.store.buckets, FIRST_TENANT + index.id
         with suppress(AlreadyExists):
             await buckets.add_bucket(tenant, _BUCKET, {})
@@ -66,7 +69,7 @@ class DocumentVectors:
                     await self.store.buckets.delete_index(found)
 
     async def remove_remains(self) -> None:
-        """Those of text indexes that are gone."""
+        """Delete the vectors of deleted text indexes."""
         tenants = [tenant for tenant in await self.store.buckets.tenants() if tenant >= FIRST_TENANT]
         there = {FIRST_TENANT + index.id for index in await self._text_indexes.all()} if tenants else set()
         for tenant in tenants:

@@ -1,7 +1,4 @@
-"""`Embeddings`: vectors of texts, from a server with OpenAI's interface (`/v1/embeddings`) that the operator has named.
-
-Must not know: what the texts are of, where vectors are kept.
-"""
+"""Fetches text embeddings from the configured OpenAI-compatible server (`/v1/embeddings`)."""
 
 from __future__ import annotations
 
@@ -16,40 +13,43 @@ from urllib.parse import urlsplit
 from dataplane.transport.http_call import Answer, HttpCall, Unreached
 
 TEXTS_AT_ONCE: Final = 32
-"""As many as text-embeddings-inference takes unless it is told otherwise."""
+"""The maximum number of texts per request, which is the default limit of text-embeddings-inference."""
 MAX_DIMENSION: Final = 16_000
-"""pgvector's."""
+"""The maximum dimension that pgvector supports."""
 _ANSWER_BYTES: Final = 32 << 20
 _THREADS: Final = 4
 _REFUSED: Final = (400, 413, 422)
-"""What servers answer to a text that they cannot take. Any other failure is theirs, not the text's."""
+"""The HTTP statuses with which a server rejects a text. Any other failure is attributed to the server."""
 _NO_KEY: Final = (401, 403)
 
 
 class EmbeddingsUnavailable(Exception):
-    """Why the model gives no vectors now: for operators, not for those who search."""
+    """The model is currently unavailable. The message is meant for operators, not for search clients."""
 
 
 class TextRefused(Exception):
-    """Why one of the texts gets no vector, however often it is sent."""
+    """The model rejects one of the texts, so a retry would fail too."""
 
 
 class Embedder(Protocol):
-    """A model, wherever it runs."""
+    """The interface of an embedding model, whether local or remote."""
 
     model: str
-    """Its name: vectors that were made under another one are made anew."""
+    """The model's name. Vectors that were created under another name are computed again."""
     text_characters: int
 
     async def of(self, texts: Sequence[str]) -> list[list[float]]:
-        """One of each, in order; up to `TEXTS_AT_ONCE`. Raises `EmbeddingsUnavailable`, `TextRefused`."""
+        """Return one vector per text, in order, for up to `TEXTS_AT_ONCE` texts.
+
+        Raises `EmbeddingsUnavailable` or `TextRefused`.
+        """
         ...
 
     def close(self) -> None: ...
 
 
 async def check(embedder: Embedder) -> None:
-    """Where a text was refused: raises `EmbeddingsUnavailable` if every one is."""
+    """Probe the model after a rejection, and raise `EmbeddingsUnavailable` if it rejects even a trivial text."""
     try:
         await embedder.of(["text"])
     except TextRefused as error:
@@ -67,16 +67,16 @@ class EmbeddingServer:
     key: str = field(default="", repr=False)
     timeout_seconds: float = 30.0
     text_characters: int = 8_000
-    """Of a text its beginning is embedded: models take some thousand tokens."""
+    """The number of leading characters of a text that are embedded. Models accept only a few thousand tokens."""
 
     @property
     def host(self) -> str:
-        """For logs: what follows it in the URL may be a secret."""
+        """The server's host, for logs. The rest of the URL may contain a secret."""
         return urlsplit(self.url).netloc
 
 
 class Embeddings:
-    """One per process."""
+    """A client for an embedding server. Each process has one instance."""
 
     def __init__(self, server: EmbeddingServer) -> None:
         self.server = server
@@ -87,7 +87,10 @@ class Embeddings:
         self._threads.shutdown(wait=False, cancel_futures=True)
 
     async def of(self, texts: Sequence[str]) -> list[list[float]]:
-        """One of each, in order; up to `TEXTS_AT_ONCE`. Raises `EmbeddingsUnavailable`, `TextRefused`."""
+        """Return one vector per text, in order, for up to `TEXTS_AT_ONCE` texts.
+
+        Raises `EmbeddingsUnavailable` or `TextRefused`.
+        """
         asked: dict[str, Any] = {"input": [text[: self.server.text_characters] for text in texts]}
         if self.server.model:
             asked["model"] = self.server.model

@@ -1,4 +1,4 @@
-"""How often each value of some fields occurs among hits. Pure."""
+"""Counts how often each value of the requested fields occurs among the hits of a search."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from dataplane.contracts import ObjectVersion
 from dataplane.indexes.object_fields import value_of
 
 COUNTED: Final = 10_000
-"""Hits, whatever their pages."""
+"""The maximum number of hits that are counted, across all pages."""
 MAX_VALUES: Final = 100
-"""Of a field: the most frequent ones."""
+"""The maximum number of values reported per field. The most frequent ones are chosen."""
 
 
 def facets_document(hits: Sequence[ObjectVersion], names: Sequence[str], *, complete: bool) -> dict[str, Any]:
-    """`complete`: whether these are all hits."""
+    """Return the `facets` member of a search response. `complete` is true if `hits` contains all hits."""
     some = hits[:COUNTED]
     values = {}
     for name in names:

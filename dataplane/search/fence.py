@@ -1,6 +1,6 @@
-"""Numbers of changes: the reply to a write names one, and a search waits until indexes have all that came before it.
+"""Lets a search wait until the text indexes include a write, identified by the change number in its response.
 
-Only buckets with an index have them, so that others pay nothing. Must not know: what was written.
+Only writes to buckets with an index get a change number, so other buckets incur no cost.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from dataplane.metadata.indexes.index_rows import IndexRows, TextIndex
 
 WAIT_SECONDS: Final = 10.0
 KNOWN_SECONDS: Final = 1.0
-"""For so long a new index may go unnoticed."""
+"""The time for which the set of indexed buckets is cached, and thus for which a new index may go unnoticed."""
 
 
 class Fence:
-    """One per process."""
+    """Issues change numbers, and waits for the indexes to reach them. Each process has one instance."""
 
     def __init__(self, pool: MetadataPool) -> None:
         self._indexes = IndexRows(pool)
@@ -29,7 +29,10 @@ class Fence:
         self._learned = float("-inf")
 
     async def after_write(self, bucket_id: int) -> int | None:
-        """What comes after all that was committed so far. None where the bucket has no index, or nobody can tell."""
+        """Return a change number that follows all committed writes.
+
+        Return None if the bucket has no index or the database is unavailable.
+        """
         try:
             if time.monotonic() - self._learned > KNOWN_SECONDS:
                 self._learned = time.monotonic()
@@ -39,9 +42,9 @@ class Fence:
             return None  # the write itself is done
 
     async def wait(self, change: int | None) -> None:
-        """Until indexes have all before `change`; None: all that is committed by now.
+        """Wait until the indexes include everything before `change`, or everything committed so far if it is None.
 
-        Raises `InvalidArgument` for one that nobody was told of, `IndexNotReady` where it takes too long.
+        Raises `InvalidArgument` for a number that has not been issued yet, and `IndexNotReady` on timeout.
         """
         newest = await self._journal.next_change()
         if change is not None and change > newest:
@@ -51,7 +54,7 @@ class Fence:
             raise IndexNotReady(f"The index is {lag:.0f} s behind. Try again, or search without `fresh` and `after`.")
 
     async def whole(self, index: TextIndex) -> TextIndex:
-        """Waits while it has missed changes, which the next generation will have. Raises `IndexNotReady`."""
+        """Wait until an index that has missed changes is rebuilt, and return it. Raises `IndexNotReady` on timeout."""
         end = time.monotonic() + WAIT_SECONDS
         while index.generation < index.whole_since:
             if time.monotonic() > end:

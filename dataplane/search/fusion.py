@@ -1,6 +1,6 @@
-"""One ranking out of several, by the places that each one gives (reciprocal rank fusion). Pure.
+"""Combines several rankings into one by reciprocal rank fusion.
 
-How well a text fits and how near a vector is cannot be compared; places can.
+Text relevance scores and vector distances cannot be compared, but positions in a ranking can.
 """
 
 from __future__ import annotations
@@ -10,11 +10,11 @@ from collections.abc import Iterable
 from typing import Final
 
 SMOOTHING: Final = 60
-"""The greater, the less a first place outweighs two middling ones."""
+"""The smoothing constant. The higher it is, the less one first place outweighs two middle places."""
 
 
 def fused(*rankings: Iterable[str]) -> list[str]:
-    """All keys, the best first; those that are as good by their names. A ranking has a key once."""
+    """Return all keys, best first, with ties ordered by key. A key may occur only once in each ranking."""
     scores: defaultdict[str, float] = defaultdict(float)
     for ranking in rankings:
         for place, key in enumerate(ranking, 1):

@@ -1,4 +1,4 @@
-"""What a page tells about the text of each hit: its snippet, and whether only part of it is indexed."""
+"""Produces the snippet of each hit, and a note if only part of its text is indexed."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ from dataplane.metadata.indexes.index_rows import TextIndex
 from dataplane.metadata.indexes.stemmer import Stemmer
 
 AT_ONCE: Final = 100
-"""The hits whose texts are in memory together."""
+"""The number of hits whose texts are in memory at the same time."""
 
 
 class HitTexts(NamedTuple):
     snippets: dict[str, str]
     partial: dict[str, str]
-    """Snippets and these notes are by key."""
+    """A description of the missing text of each partly indexed hit. Like `snippets`, it is keyed by object key."""
     word_forms: set[str]
 
 
 class TextReader:
-    """Prepares queries for the generation of an index that answers, and reads the texts of their hits."""
+    """Compiles queries for the active generation of an index, and reads the texts of their hits."""
 
     def __init__(self, reads: Reads) -> None:
         self._reads = reads

@@ -1,7 +1,7 @@
-"""`HybridSearch`: the documents that fit a text and the objects nearest to a vector, as one list.
+"""Combines the documents that match a text and the objects nearest to a vector into one ranking.
 
-The vectors lie in an index of S3 Vectors, under the keys of the objects. Each ranking has only what the caller may
-read, so neither tells of anything else. Must not know: how it is decided who may read what, or use the vectors.
+The vectors are stored in an S3 Vectors index under the keys of the objects. Each ranking contains only objects that the
+caller may read, so neither leaks information about others.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from dataplane.search.searches import Page, Searches
 from dataplane.search.walks import Reader
 
 EACH: Final = 100
-"""Hits of each ranking."""
+"""The number of hits taken from each ranking."""
 COMPARED: Final = (EACH, 1_000, 10_000)
-"""Vectors that are looked at, the nearest first, until enough of their objects fit and can be read."""
+"""The increasing numbers of nearest vectors that are fetched until enough of their objects match and are readable."""
 
 
 class Near(NamedTuple):
@@ -40,12 +40,12 @@ class HybridSearch:
     vectors: VectorStore
     index: VectorIndex
     embedding: str
-    """As `Nearest` has it."""
+    """The query vector, in the text form that `Nearest` takes."""
     text_index: TextIndex | None = None
-    """Whose documents the vectors were made of; None: they are those of a client."""
+    """The text index whose documents were embedded, or None if a client supplied the vectors."""
 
     async def page(self, bucket: BucketRecord, query: Query, reader: Reader) -> Page:
-        """All there is on one page. Raises what `Searches.page` does."""
+        """Return the combined hits as a single page. Raises the same errors as `Searches.page`."""
         near = await self._nearest(bucket, query, reader)
         if query.text is None:
             return Page(near.hits[: query.limit], None, not near.complete, query.tells_of_tags)
@@ -87,7 +87,7 @@ class HybridSearch:
         return Near(hits, complete=False)
 
     async def _written(self, bucket: BucketRecord, vectors: Sequence[Vector]) -> dict[str, datetime]:
-        """When the objects were written that the vectors stand for."""
+        """Return the write times of the objects that the vectors represent, by key."""
         if self.text_index is not None:
             holds = self.text_index.definition.holds
             return {vector.key: written_of(vector) for vector in vectors if holds(vector.key)}

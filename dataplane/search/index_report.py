@@ -19,7 +19,7 @@ from dataplane.search.walks import MayRead
 
 LISTED: Final = 100
 AT_ONCE: Final = 500
-"""The notes that are judged together. The caller may be allowed to read few of them."""
+"""The number of notes whose permissions are checked together. The caller may be allowed to read few of them."""
 
 
 class FilePage(NamedTuple):
@@ -28,13 +28,13 @@ class FilePage(NamedTuple):
     next_after: str | None
     """The `after` of the next page, or None if there is none."""
     incomplete: bool
-    """Whether the page ended at the limit on judged files, so that more may follow although it is not full."""
+    """Whether the page ended at the limit on permission checks, so that more may follow although it is not full."""
 
 
 class Counts(NamedTuple):
     reasons: dict[Reason, int]
     complete: bool
-    """False if the index has more than the `COUNTED` documents that were looked at."""
+    """Whether all documents were counted. False if the index has more than `COUNTED`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,7 @@ class Reporter:
         return Counts(dict(counts), complete)
 
     async def _files(self, reason: Reason | None, after: str, limit: int) -> tuple[list[FileNote], bool]:
-        """Return up to `limit` files, and whether the limit on judged files ended the list early."""
+        """Return up to `limit` files, and whether the limit on permission checks ended the list early."""
         found: list[FileNote] = []
         for _ in range(0, self.max_judged, AT_ONCE):
             notes = await read_notes(self.reads, self.index, reason, after=after, limit=AT_ONCE)

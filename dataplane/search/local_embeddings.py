@@ -1,7 +1,6 @@
-"""`LocalEmbeddings`: vectors of texts, by a model in a folder of the node. Nothing is downloaded, and nothing sent.
+"""Computes text embeddings with a model in a folder on the node, without any network access.
 
-The folder is laid out as sentence-transformers publishes models for ONNX Runtime. Must not know: what the texts are of,
-where vectors are kept.
+The folder has the layout in which sentence-transformers publishes models for ONNX Runtime.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from typing import Any, Final
 from dataplane.search.embeddings import EmbeddingsUnavailable, TextRefused, is_comparable
 
 MAX_TOKENS: Final = 512
-"""Also for models that take more: memory and time grow with the square of it."""
+"""The maximum number of tokens per text, even if the model accepts more. Memory and time grow quadratically with it."""
 _NEEDED: Final = ("onnxruntime", "tokenizers", "numpy")
 _WEIGHTS: Final = ("model.onnx", "onnx/model.onnx")
 _TOKENIZER: Final = "tokenizer.json"
@@ -28,7 +27,7 @@ _OF_WHOLE_TEXT: Final = "sentence_embedding"
 
 
 def what_is_missing(folder: Path) -> str | None:
-    """For a model in this folder to run, as far as can be told without loading it."""
+    """Return a message about missing packages or model files, or None. The model is not loaded."""
     if not all(find_spec(name) for name in _NEEDED):
         return "it needs the packages of requirements/embeddings.txt (pip install 'anvil-store[embeddings]')"
     for names in ((_TOKENIZER,), _WEIGHTS):
@@ -38,7 +37,7 @@ def what_is_missing(folder: Path) -> str | None:
 
 
 class LocalEmbeddings:
-    """One per process. The model is loaded for the first text, and uses one core."""
+    """A local embedding model, one per process. It is loaded on first use and runs on one core."""
 
     def __init__(self, folder: Path, model: str = "", text_characters: int = 8_000) -> None:
         self.model = model or folder.name
@@ -51,7 +50,7 @@ class LocalEmbeddings:
         self._thread.shutdown(wait=False, cancel_futures=True)
 
     async def of(self, texts: Sequence[str]) -> list[list[float]]:
-        """One of each, in order. Raises `EmbeddingsUnavailable`, `TextRefused`."""
+        """Return one vector per text, in order. Raises `EmbeddingsUnavailable` or `TextRefused`."""
         # One by one: on one core batches are no faster, and a process that is to end waits for a single text only.
         loop = asyncio.get_running_loop()
         return [await loop.run_in_executor(self._thread, self._of, text[: self.text_characters]) for text in texts]
@@ -90,7 +89,7 @@ class _Model:
         self._output = _OF_WHOLE_TEXT if _OF_WHOLE_TEXT in outputs else outputs[0]
 
     def vector(self, text: str) -> list[float]:
-        """Empty where the text has no tokens."""
+        """Return the embedding of a text, or an empty list if it has no tokens."""
         tokens = self._tokenizer.encode(text)
         if not tokens.ids:
             return []

@@ -1,4 +1,4 @@
-"""The part of a text search that no index answers: objects that are found by their names.
+"""Finds objects by name, for the part of a text search that no index covers.
 
 Without a usable text index, all objects are searched by name. With an index of only some keys, its ranked hits come
 first, and the other objects follow by name. Hits by name are in the order of their keys.
@@ -26,25 +26,27 @@ from dataplane.search.walks import Found, Walk
 
 _ALL: Final = "all:"
 _REST: Final = "rest:"
-"""A page's place begins with one of these when it lies among all names, or among the names that follow the ranked hits.
-A search that began without an index continues without it, so that no hit is repeated or indexed."""
+"""The prefixes of a page position among all names, and among the names that follow the ranked hits.
+
+A search that began without an index continues without it, so that no hit is repeated or skipped.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """Which objects a text search finds by name."""
+    """The part of a text search that matches objects by name."""
 
     reads: Reads
     bucket_id: int
     tree: QueryTree
     ranges: Ranges
     indexed: IndexDefinition | None = None
-    """The definition of the index, which answers for the keys that it holds. None: no index is used."""
+    """The definition of the index, whose keys are excluded from the name search. None if no index is used."""
     notice: Notice | None = None
 
     @property
     def only(self) -> bool:
-        """Whether no contents are searched."""
+        """Whether only names are searched, and no contents."""
         return self.indexed is None
 
     def notices(self, found: Found) -> list[Notice]:

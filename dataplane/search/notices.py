@@ -1,4 +1,4 @@
-"""Notices that tell the caller what a search did not cover, and what to do about it. Pure."""
+"""Notices that tell the caller what a search did not cover, and what to do about it."""
 
 from __future__ import annotations
 

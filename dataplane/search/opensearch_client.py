@@ -1,4 +1,4 @@
-"""`OpenSearch`: requests to the cluster that the operator has named. Must not know: what is searched."""
+"""Sends requests to the configured OpenSearch cluster."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ _THREADS: Final = 8
 
 
 class OpenSearchFailed(Unavailable):
-    """Why a request was not answered as it should be; for operators.
+    """A request to OpenSearch failed. The message is meant for operators.
 
-    Of what OpenSearch says only the type of the error: the rest may quote words of documents and searches.
+    It includes only the type of OpenSearch's error, because the rest may quote documents and queries.
     """
 
     def __init__(self, reason: str) -> None:
@@ -28,7 +28,10 @@ class OpenSearchFailed(Unavailable):
 
 
 class OpenSearch:
-    """One per process. `name`: of the alias that has the documents of a region. `credentials`: as USER:PASSWORD."""
+    """An OpenSearch client, one per process.
+
+    `name` is the alias that holds the region's documents, and `credentials` has the form USER:PASSWORD.
+    """
 
     def __init__(self, url: str, name: str, credentials: str = "") -> None:
         self.name = name
@@ -42,12 +45,12 @@ class OpenSearch:
         self._threads.shutdown(wait=False, cancel_futures=True)
 
     async def search(self, asked: Mapping[str, Any]) -> dict[str, Any]:
-        """Of all shards, or raises `OpenSearchFailed`."""
+        """Run a search. Raises `OpenSearchFailed` unless all shards respond."""
         limited = {**asked, "timeout": f"{SEARCH_SECONDS}s", "track_total_hits": False}
         return await self.call("POST", "/_search?allow_partial_search_results=false", limited, SEARCH_SECONDS)
 
     async def there(self, ids: Sequence[str]) -> set[str] | None:
-        """Which of these documents there are; None: there is no index. Raises `OpenSearchFailed`."""
+        """Return the IDs that exist, or None if the index does not. Raises `OpenSearchFailed`."""
         found = (await self.call("POST", "/_mget?_source=false", {"ids": [*ids, "none"]}, SEARCH_SECONDS))["docs"]
         errors = {document["error"]["type"] for document in found if "error" in document}
         if errors == {"index_not_found_exception"}:
@@ -57,12 +60,12 @@ class OpenSearch:
         return {document["_id"] for document in found if document["found"]}
 
     async def refresh(self) -> None:
-        """Searches see all that was written. Raises `OpenSearchFailed`."""
+        """Make all writes visible to searches. Raises `OpenSearchFailed`."""
         if (await self.call("POST", "/_refresh"))["_shards"]["failed"]:
             raise OpenSearchFailed("some shards cannot be refreshed")
 
     async def remove(self, query: Mapping[str, Any], *, limit: int) -> int:
-        """How many documents are gone. Raises `OpenSearchFailed`."""
+        """Delete up to `limit` matching documents, and return their number. Raises `OpenSearchFailed`."""
         path = f"/_delete_by_query?conflicts=proceed&refresh=true&max_docs={limit}"
         answer = await self.call("POST", path, {"query": query})
         if answer["failures"]:
@@ -72,11 +75,14 @@ class OpenSearch:
     async def call(
         self, method: str, path: str, body: Mapping[str, Any] | None = None, seconds: float = WRITE_SECONDS
     ) -> dict[str, Any]:
-        """`path`: behind the name of the alias. Raises `OpenSearchFailed`."""
+        """Send a JSON request. `path` is appended to the URL of the alias. Raises `OpenSearchFailed`."""
         return await self._send(method, path, b"" if body is None else json.dumps(body).encode(), seconds)
 
     async def bulk(self, lines: bytes, *, at_once: bool) -> None:
-        """All of it, or raises `OpenSearchFailed`. `at_once`: searches see it then."""
+        """Send a bulk request, and raise `OpenSearchFailed` if any item fails.
+
+        With `at_once`, the changes are searchable on return.
+        """
         # An index that OpenSearch made by itself would not know what the fields are.
         path = f"/_bulk?require_alias=true&refresh={'true' if at_once else 'false'}"
         answer = await self._send("POST", path, lines, WRITE_SECONDS)

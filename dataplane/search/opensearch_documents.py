@@ -1,6 +1,7 @@
-"""Documents and questions of text indexes as OpenSearch has them. Pure.
+"""Defines the OpenSearch representation of the documents and queries of text indexes.
 
-Words are made here, as for PostgreSQL, so any script is found in the same way: OpenSearch only splits them at spaces.
+Anvil tokenizes the text as it does for PostgreSQL, so all scripts match in the same way. OpenSearch only splits at
+spaces.
 """
 
 from __future__ import annotations
@@ -20,11 +21,14 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND: Final = timedelta(microseconds=1)
 
 LONGEST_BEGINNING: Final = 19
-"""Characters, at the end of a phrase. OpenSearch indexes no longer ones, and of words that it has to look for itself it
-takes only some: which ones would tell of documents that the caller may not read."""
+"""The maximum length in characters of a prefix at the end of a phrase.
+
+OpenSearch indexes no longer prefixes. It would expand one to only some of the matching words, and that selection would
+leak information about documents that the caller may not read.
+"""
 
 MOST_OPEN_WORDS: Final = 400
-"""Of all phrases that end with a beginning. Each of them is one of the 1,024 conditions that OpenSearch takes."""
+"""The maximum total number of words in phrases that end with a prefix. Each uses one of OpenSearch's 1,024 clauses."""
 
 DEFINITION: Final = {
     "settings": {
@@ -56,17 +60,20 @@ DEFINITION: Final = {
         },
     },
 }
-"""The similarity is BM25 for texts of 500 words on average, but for the rarity of words, which would tell of documents
-that the caller may not read. That is learnt by a question of its own, and comes as the boost."""
+"""The settings and mappings of the OpenSearch index.
+
+The similarity is BM25 for an average length of 500 words, without the inverse document frequency, which would leak
+information about documents that the caller may not read. A separate query computes it, and it is passed as the boost.
+"""
 
 
 def label_of(index_id: int, generation: int) -> str:
-    """Of all documents of the generation. Their keys begin with it, so a range of keys is one of a single index."""
+    """Return the label of a generation's documents. It also prefixes their keys, so a key range stays in one index."""
     return next(labels_of(index_id, generation, ""))
 
 
 def begun_mark(index_id: int, generation: int) -> str:
-    """The id and label of a document that says: the generation was built here from its first document on."""
+    """Return the ID and label of the marker that shows that the generation was built in OpenSearch from its start."""
     return f"begun {label_of(index_id, generation)}"
 
 
@@ -110,7 +117,7 @@ def _phrase(term: CompiledTerm) -> list[str]:
 
 
 def joined(pieces: Iterable[bytes], most: int) -> Iterator[bytes]:
-    """As few as there can be of at most so many bytes, unless a single piece has more."""
+    """Concatenate pieces into chunks of at most `most` bytes. A larger piece forms its own chunk."""
     some: list[bytes] = []
     size = 0
     for piece in pieces:

@@ -1,6 +1,7 @@
-"""`OpenSearchSearch`: documents that have the words of a text, the best first. Must not know: who may see them.
+"""Finds and ranks the documents that match a text query in OpenSearch.
 
-How rare words are is learnt from documents that the caller may read: by others the order would tell of them.
+Word weights are computed only from documents that the caller may read. Otherwise the ranking would leak information
+about other documents.
 """
 
 from __future__ import annotations
@@ -33,11 +34,11 @@ from dataplane.search.opensearch_documents import (
 logger = logging.getLogger(__name__)
 
 WINDOW: Final = 10_000
-"""Documents that one answer can have, unless OpenSearch is told otherwise."""
+"""The maximum number of documents in one response, which is OpenSearch's default limit."""
 MOST_RANGES: Final = 500
-"""Of keys. OpenSearch takes 1,024 conditions at once, those about words among them."""
+"""The maximum number of key ranges in a query. OpenSearch accepts 1,024 clauses, including those for words."""
 SAMPLED: Final = 100_000
-"""Documents of each shard that tell how rare words are."""
+"""The number of documents per shard that are sampled to estimate word frequencies."""
 
 
 class OpenSearchSearch:
@@ -55,7 +56,7 @@ class OpenSearchSearch:
         self._weights: dict[CompiledTerm, float] = {}
 
     async def among_readable(self, ranges: Ranges) -> Matches:
-        """Raises `IndexNotReady`."""
+        """Return the matches in key ranges that the caller may read. Raises `IndexNotReady`."""
         try:
             there = await self._cluster.there([begun_mark(self._index.id, self._index.generation)])
         except OpenSearchFailed as error:
@@ -71,7 +72,7 @@ class OpenSearchSearch:
         return Matches(found, len(found) >= self._bounds.ranked or len(ranges) > MOST_RANGES)
 
     async def to_judge(self, ranges: Ranges, mark: str = "") -> Matches:
-        """Raises `IndexNotReady`."""
+        """Return matches that each need an access check. Raises `IndexNotReady`."""
         if not ranges:
             return Matches([], cut=False)
         # The newest ones with any text, however many fit: which are compared must not tell of others.
@@ -82,7 +83,7 @@ class OpenSearchSearch:
         return Matches(await self._best(where, WINDOW), older is not None or len(ranges) > MOST_RANGES)
 
     def _where(self, ranges: Ranges, mark: str = "") -> dict[str, list[Clause]]:
-        """`mark`: of documents; without one those that are as readable as their keys."""
+        """Return the filter clauses. `mark` selects documents by mark; by default, foreign objects are excluded."""
         conditions: list[Clause] = [{"term": {"labels": f"{self._label}{mark}"}}]
         if ranges != ALL_KEYS:
             keys = [

@@ -1,7 +1,7 @@
-"""`OpenSearchWords`: the words of documents in OpenSearch, for text indexes that one database server cannot search.
+"""Stores the words of documents in OpenSearch, for text indexes that are too large for one database server.
 
-One index of OpenSearch has the documents of all buckets of a region. What is written again has the same or a greater
-version, so a builder that has lost its lease changes nothing. Must not know: who searches, how documents are read.
+One OpenSearch index holds the documents of all buckets in a region. A write must have the same or a higher version than
+the stored document, so an indexer that has lost its lease cannot overwrite newer data.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ from dataplane.search.opensearch_documents import DEFINITION, begun_mark, joined
 from dataplane.search.opensearch_search import WINDOW, OpenSearchSearch
 
 BULK_BYTES: Final = 16 << 20
-"""OpenSearch takes 100 MiB at once unless it is told otherwise."""
+"""The maximum size of a bulk request. OpenSearch accepts 100 MiB by default."""
 REMOVED_AT_ONCE: Final = 10_000
 
 
 class OpenSearchWords:
-    """One per process."""
+    """The `WordStore` that uses OpenSearch. Each process has one instance."""
 
     needs_sequences = True
 
@@ -102,12 +102,12 @@ class OpenSearchWords:
             yield self._lines(_id(label, key))
 
     def _lines(self, document_id: str, source: Mapping[str, Any] | None = None) -> bytes:
-        """Of a bulk request. None: the document is to be deleted."""
+        """Return the bulk request lines that index a document, or that delete it if `source` is None."""
         named = {"_id": document_id, "version": self._version, "version_type": "external_gte"}
         lines = [{"delete": named}] if source is None else [{"index": named}, source]
         return "".join(f"{json.dumps(line, ensure_ascii=False)}\n" for line in lines).encode()
 
 
 def _id(label: str, key: str) -> str:
-    """OpenSearch takes 512 bytes, and keys may have 1,024."""
+    """Return a document's ID. It is a hash, because IDs are limited to 512 bytes and keys may have 1,024."""
     return hashlib.sha256(f"{label}/{key}".encode()).hexdigest()

@@ -1,4 +1,4 @@
-"""Tokens of the next page of a search: signed, and good for the same caller and query only. Pure."""
+"""Creates and verifies the page tokens of searches. A token is signed, and valid only for the same caller and query."""
 
 from __future__ import annotations
 
@@ -13,22 +13,22 @@ from dataplane.errors import InvalidArgument
 _VERSION: Final = b"1"
 _SIGNATURE_BYTES: Final = 16
 _MAX_CHARACTERS: Final = 4_096
-"""A key of 1,024 bytes makes one of some 1,400."""
+"""The maximum length of a token. A key of 1,024 bytes yields about 1,400 characters."""
 
 
 class PageTokens:
-    """`secret` is the same on all nodes of the region."""
+    """Signs and verifies page tokens. `secret` must be the same on all nodes of the region."""
 
     def __init__(self, secret: str) -> None:
         self._key = hmac.digest(secret.encode(), b"anvil search token", "sha256")
 
     def write(self, start: str, bound_to: Any) -> str:
-        """`start`: what the keys of the page begin with or come after. `bound_to`: who asks what, as JSON has it."""
+        """Return a token for the position `start`. `bound_to` is a JSON value that identifies the caller and query."""
         body = _VERSION + start.encode()
         return base64.urlsafe_b64encode(self._signature(body, bound_to) + body).decode().rstrip("=")
 
     def read(self, token: str, bound_to: Any) -> str:
-        """Raises `InvalidArgument` for what `write` did not make for the same."""
+        """Return a token's position. Raises `InvalidArgument` unless `write` created it with the same `bound_to`."""
         try:
             if len(token) > _MAX_CHARACTERS:
                 raise ValueError

@@ -1,4 +1,4 @@
-"""What a search asks for, in the JSON of every interface. Pure."""
+"""Parses and validates search queries, in the JSON format that all APIs share."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from dataplane.indexes.query_tree import parse_tree
 from dataplane.indexes.text_query import TextQuery, parse_text
 
 MAX_HITS: Final = 1_000
-"""Of a page."""
+"""The maximum number of hits per page."""
 DEFAULT_HITS: Final = 100
 MAX_FACETS: Final = 8
 MAX_CHANGE_DIGITS: Final = 20
@@ -30,12 +30,12 @@ _SAME_FOR_ALL_PAGES: Final = ("suffix", "filter", "text", "order_by", "descendin
 
 @dataclass(frozen=True, slots=True)
 class Near:
-    """Objects are wanted whose vectors are near to this one."""
+    """A request for the objects whose vectors in an index are near to the given vector."""
 
     vector_bucket: str
     index: str
     vector: Any
-    """As the request has it: the index knows what it must be."""
+    """The vector as it was sent. It is validated later, against the index."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,23 +44,23 @@ class Query:
     suffix: str = ""
     filter: Filter = EVERYTHING
     text: TextQuery | None = None
-    """None: objects are found by what is known of them, in the order of their keys."""
+    """The text query. If it is None, objects are matched by their metadata and returned in key order."""
     semantic: str = ""
-    """The text whose meaning documents are to have, in other words too."""
+    """The text for a semantic search, or "" if none is requested."""
     order_by: str = ""
-    """A field of the bucket's index instead."""
+    """The field of the bucket's index to sort by, instead of the key."""
     descending: bool = False
     facets: tuple[str, ...] = ()
     """Fields whose values are counted."""
     near: Near | None = None
     fresh: bool = False
-    """Whether the text index has to have all that was written before."""
+    """Whether to wait until the text index includes all earlier writes."""
     after: int | None = None
-    """Or all that was written before the change of this number."""
+    """A change number. The search waits until the text index includes all writes before it."""
     limit: int = DEFAULT_HITS
     token: str = ""
     asked: tuple[Any, ...] = ()
-    """What is the same for all pages, as it was written."""
+    """The raw query members that must be the same for all pages. Page tokens are bound to them."""
     names_only: bool = False
     """Search the text in names only, even if the bucket has a text index."""
     names_while_building: bool = False
@@ -72,7 +72,10 @@ class Query:
 
 
 def parse_query(document: object, *, prefix: str = "") -> Query:
-    """`prefix` is said beside the document, since permissions depend on it. Raises `InvalidArgument`."""
+    """Build a query from decoded JSON. Raises `InvalidArgument` if it is invalid.
+
+    `prefix` is passed separately from the document, because permissions depend on it.
+    """
     if not isinstance(document, dict):
         raise InvalidArgument("body", str(document)[:64], 'it must be a JSON object, as {"filter": {"team": "blue"}}')
     for name in document:

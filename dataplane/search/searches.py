@@ -1,7 +1,7 @@
-"""`Searches`: a page of the objects of a bucket that fit a query and that the caller may read.
+"""Returns pages of the objects in a bucket that match a query and that the caller may read.
 
-Without a text a page ends where it is full, at the last object, or when the bound of objects was compared; then it says
-`incomplete` and has a token to go on with. Must not know: how it is decided who may read what.
+Without a text, a page ends when it is full, at the last object, or at the limit on examined objects. In the last case
+it is marked `incomplete` and has a continuation token.
 """
 
 from __future__ import annotations
@@ -36,26 +36,26 @@ from dataplane.search.walks import MayRead, Reader, Walk
 from dataplane.search.word_store import DatabaseWords, WordSearch, WordStore
 
 _RANKING: Final = re.compile(r"[a-z]+\|")
-"""Precedes the place of a ranked hit and names the language: ranks of different analyses cannot be compared."""
+"""Matches the language prefix of a ranked hit's position. Ranks from different analyses cannot be compared."""
 
 
 @dataclass(frozen=True, slots=True)
 class Page:
     hits: Sequence[ObjectVersion]
     next_token: str | None
-    """None: there is no more."""
+    """The token for the next page, or None if this is the last."""
     incomplete: bool
     """Whether there may be more hits although the page is not full."""
     with_tags: bool
     snippets: dict[str, str] = field(default_factory=dict)
-    """By key."""
+    """The snippet of each hit, by key."""
     facets: dict[str, Any] | None = None
-    """Only of a first page."""
+    """The facet counts, which only the first page has."""
     names_only: bool = False
     """Whether the text was searched in names only, not in contents."""
     notices: Sequence[Notice] = ()
     partial: dict[str, str] = field(default_factory=dict)
-    """By key, for hits whose text is indexed only in part: what is missing."""
+    """A description of the missing text of each partly indexed hit, by key."""
     word_forms: set[str] = field(default_factory=set)
     """The folded words of the snippets that match only by their stem."""
 
@@ -77,7 +77,7 @@ class Page:
 
 
 class Searches:
-    """One per process. `secret` is the same on all nodes of the region."""
+    """The search service, one per process. `secret` signs page tokens and must be the same across the region."""
 
     def __init__(
         self,
@@ -97,7 +97,7 @@ class Searches:
         self._bounds = bounds
 
     async def page(self, bucket: BucketRecord, query: Query, reader: Reader) -> Page:
-        """Raises `InvalidArgument`, `NoTextIndex`, `IndexNotReady`."""
+        """Return one page of hits. Raises `InvalidArgument`, `NoTextIndex` or `IndexNotReady`."""
         bound_to = [reader.name, bucket.id, *query.asked]
         place = self._tokens.read(query.token, bound_to) if query.token else ""
         rows = RowSearch(self._reads, bucket.id, query.filter, suffix=query.suffix)
@@ -111,7 +111,7 @@ class Searches:
         return replace(page, next_token=self._tokens.write(page.next_token, bound_to))
 
     async def _filtered_page(self, bucket: BucketRecord, query: Query, walk: Walk, place: str) -> Page:
-        """Return a page whose `next_token` is still the unsigned place."""
+        """Return a page of a search without text. Its `next_token` is still the unsigned position."""
         if query.order_by:
             index = await self._ready_index(bucket, query)
             order = _order(index, query.order_by, descending=query.descending)
@@ -125,7 +125,7 @@ class Searches:
         return Page(found.hits, found.place, found.incomplete, walk.with_tags, facets=facets)
 
     async def _text_page(self, bucket: BucketRecord, query: Query, text: TextQuery, walk: Walk, place: str) -> Page:
-        """Return a page whose `next_token` is still the unsigned place."""
+        """Return a page of a text search. Its `next_token` is still the unsigned position."""
         index = await self.indexes.of_bucket(bucket.id)
         names = names_of(self._reads, bucket, index, query, listed=walk.reader.listed, place=place)
         texts = HitTexts({}, {}, set())
@@ -158,14 +158,14 @@ class Searches:
         return replace(page, partial=texts.partial, word_forms=texts.word_forms)
 
     async def index(self, bucket: BucketRecord) -> TextIndex:
-        """Raises `NoTextIndex`."""
+        """Return the bucket's index. Raises `NoTextIndex` if it has none."""
         index = await self.indexes.of_bucket(bucket.id)
         if index is None:
             raise NoTextIndex(bucket.name)
         return index
 
     async def text_index(self, bucket: BucketRecord) -> TextIndex:
-        """Raises `NoTextIndex`, also where it has only fields."""
+        """Return the bucket's full-text index. Raises `NoTextIndex` if it has none, or one with only fields."""
         index = await self.index(bucket)
         if index.definition.fields_only:
             raise NoTextIndex(bucket.name, has_fields=True)
@@ -188,7 +188,7 @@ class Searches:
 
 
 async def _matches(search: WordSearch, reader: Reader) -> tuple[list[Match], bool]:
-    """Documents that the caller may perhaps read, the best first, and whether there may be more."""
+    """Return the matches that the caller might be allowed to read, best first, and whether there may be more."""
     listed, scope = reader.listed, reader.scope
     sure = common(listed, scope.sure)
     parts = [
@@ -219,7 +219,10 @@ def _place_in(index: TextIndex, place: str) -> str:
 
 
 def _order(index: TextIndex, name: str, *, descending: bool) -> Order:
-    """Raises `InvalidArgument`, `IndexNotReady`."""
+    """Return the sort order for a field of the index.
+
+    Raises `InvalidArgument` for an unknown field, and `IndexNotReady` while the fields are being built.
+    """
     names = [*index.definition.fields]
     if name not in names:
         known = f"it orders by {', '.join(names)}" if names else "it has no fields"

@@ -1,7 +1,4 @@
-"""`SemanticSearches`: documents that mean what a text says, beside those that have its words.
-
-Must not know: who searches, how documents get their vectors.
-"""
+"""Finds documents whose meaning is similar to a text, in addition to those that contain its words."""
 
 from __future__ import annotations
 
@@ -23,14 +20,17 @@ _ELSE: Final = "Search without `semantic`, or try again later."
 
 
 class SemanticSearches:
-    """One per process."""
+    """Prepares semantic searches with an embedding model. Each process has one instance."""
 
     def __init__(self, pool: MetadataPool, embeddings: Embedder) -> None:
         self._vectors = DocumentVectors(pool, embeddings.model)
         self._embeddings = embeddings
 
     async def search(self, searches: Searches, bucket: BucketRecord, text: str) -> HybridSearch:
-        """Raises `NoTextIndex`, `IndexNotReady`, `InvalidArgument`."""
+        """Embed the text, and return a hybrid search over the vectors of the bucket's documents.
+
+        Raises `NoTextIndex`, `IndexNotReady` or `InvalidArgument`.
+        """
         index = await searches.text_index(bucket)
         vectors = await self._vectors.of(index)
         if vectors is None:

@@ -1,6 +1,6 @@
-"""Pages of hits in one of three orders: by key, by a field, by how well they fit a text. Each hit is judged.
+"""Builds pages of hits ordered by key, by a field or by relevance, with an access check for each hit.
 
-What the caller may not read counts as not there: neither the length of a page nor where it ends depends on it.
+Objects that the caller may not read are treated as absent. They affect neither the length of a page nor its end.
 """
 
 from __future__ import annotations
@@ -19,31 +19,31 @@ from dataplane.metadata.listings.name_search import NameSearch
 from dataplane.metadata.listings.object_search import COMPARED_AT_ONCE, RowSearch
 
 MOST_AT_ONCE: Final = 2_000
-"""Objects that fit, where pages are small and the caller may read few."""
+"""The limit to which the batch of matches grows if pages are small and the caller may read few objects."""
 
 MayRead: TypeAlias = Callable[[Sequence[ObjectVersion], bool], Awaitable[Sequence[bool]]]
-"""Of each object whether the caller may have it; True: its tags too."""
+"""Returns whether the caller may read each object. If the flag is true, its tags must be readable too."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reader:
-    """Who searches a bucket, and what of it."""
+    """The caller of a search, and its permissions in the bucket."""
 
     name: str
     listed: Ranges
-    """The keys of which the caller may know."""
+    """The key ranges that the caller may list."""
     may_read: MayRead
-    """Judges each hit."""
+    """The access check for individual hits."""
     scope: KeyScope = ANY_KEY
-    """Where hits can be."""
+    """The key ranges in which the caller may be able to read objects."""
 
 
 class Found(NamedTuple):
     hits: list[ObjectVersion]
     place: str | None
-    """Where the next page begins; None: there are no more."""
+    """The position at which the next page starts, or None if this is the last page."""
     incomplete: bool = False
-    """Whether the page ends at the bound, so that it may be short."""
+    """Whether the page ended at a search limit, so that it may be short."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +74,11 @@ class Walk:
         return Found(hits, None)
 
     async def by_field(self, search: OrderedSearch, start: str) -> Found:
-        """Of what the caller may read by its keys. The places of others would tell of them."""
+        """Return a page in field order.
+
+        Only fully readable key ranges are searched, because the positions of other objects would leak information about
+        them.
+        """
         ranges = common(self.reader.listed, self.reader.scope.sure)
         hits: list[ObjectVersion] = []
         compared = 0
@@ -91,7 +95,7 @@ class Walk:
         return Found(hits, None, bool(common(self.reader.listed, self.reader.scope.perhaps)))
 
     async def by_rank(self, matches: Sequence[Match], place: str) -> Found:
-        """`place`: that of the last hit before."""
+        """Return a page of the readable matches that follow `place`, the position of the previous page's last hit."""
         rest = [match for match in matches if not place or order_of(match.place) > order_of(place)]
         hits: list[ObjectVersion] = []
         start, at_once = 0, min(2 * self.limit, MOST_AT_ONCE)

@@ -1,7 +1,6 @@
-"""Where the words of indexed documents are, and what finds them there: the regional database, or another place.
+"""Defines the backend that stores and searches the words of documents: the regional database or an external engine.
 
-The database always has the documents themselves: which there are, their texts for snippets, why one has no words. Must
-not know: who searches, how documents are read.
+The database always holds the documents themselves, with their texts for snippets and the reasons for missing text.
 """
 
 from __future__ import annotations
@@ -22,17 +21,17 @@ from dataplane.metadata.listings.key_ranges import Ranges
 
 
 class WordSearch(Protocol):
-    """Of one text in one index. `among_readable` is asked first."""
+    """A search for one text in one index. `among_readable` must be called first."""
 
     shown: tuple[CompiledTerm, ...]
     """The terms that snippets are to show."""
 
     async def among_readable(self, ranges: Ranges) -> Matches:
-        """Within keys that the caller may read, but for objects of other owners."""
+        """Return the matches in key ranges that the caller may read, excluding objects of other owners."""
         ...
 
     async def to_judge(self, ranges: Ranges, mark: str = "") -> Matches:
-        """Within keys of which the caller may read some. `mark`: only objects that are marked so."""
+        """Return matches that each need an access check. With `mark`, search only the objects that have that mark."""
         ...
 
 
@@ -41,25 +40,31 @@ class WordStore(Protocol):
     """Whether `write` reads the `sequence` of a document instead of its `words`."""
 
     async def begin(self, indexes: Sequence[TextIndex]) -> Collection[int]:
-        """Comes before all that is written. The ids of indexes whose words are not here: they must be built anew."""
+        """Prepare for writing, and return the IDs of the indexes that must be rebuilt because this store lacks them.
+
+        Call it before any write.
+        """
         ...
 
     async def start(self, index: TextIndex) -> None:
-        """A new generation is built from its first document on."""
+        """Record that a new generation is being built, starting from its first document."""
         ...
 
     async def write(
         self, index: TextIndex, generation: int, documents: Sequence[Document], gone: Sequence[str], *, at_once: bool
     ) -> Sequence[Document]:
-        """The documents as the database is to have them. `at_once`: searches see them when it returns."""
+        """Store the documents' words, and return the documents to write to the database.
+
+        With `at_once`, the words are searchable on return.
+        """
         ...
 
     async def complete(self) -> None:
-        """Searches see all that was written."""
+        """Make all writes visible to searches."""
         ...
 
     async def remove_remains(self) -> None:
-        """Words of generations that are gone. Comes before their documents are removed."""
+        """Delete the words of obsolete generations. Call it before their documents are deleted."""
         ...
 
     def search(
@@ -68,7 +73,7 @@ class WordStore(Protocol):
 
 
 class DatabaseWords:
-    """They lie in the rows of the documents, and come and go with them."""
+    """The `WordStore` that uses the database. Words are written and deleted with the rows of their documents."""
 
     needs_sequences = False
 
