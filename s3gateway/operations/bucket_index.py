@@ -1,7 +1,4 @@
-"""The text index of a bucket: PutSearchIndex, GetSearchIndex, DeleteSearchIndex. Anvil's own.
-
-Must not know: how an index is built.
-"""
+"""Handles PutSearchIndex, GetSearchIndex and DeleteSearchIndex, Anvil's S3 extensions for a bucket's text index."""
 
 from __future__ import annotations
 
@@ -12,14 +9,14 @@ from s3gateway.operations.call import Call
 
 
 async def put_search_index(call: Call) -> Response:
-    """Makes the index, or builds it again: the old one answers searches until the new one is complete."""
+    """Create or rebuild the index. The old one serves searches until the new one is complete."""
     searches = searches_of(call)
     await searches.indexes.put(call.bucket, parse_definition(await json_body(call)))
     return Response(200)
 
 
 async def get_search_index(call: Call) -> Response:
-    """What it holds, whether it is ready, and why documents have no words."""
+    """Return the index's definition and state, and the reasons why documents could not be indexed."""
     searches = searches_of(call)
     index = await searches.index(call.bucket)
     query, report = call.request.query, searches.report(index, readable_by(call))

@@ -1,7 +1,7 @@
-"""SearchObjects: the objects of a bucket that fit a filter and have some words. Anvil's own, beside S3's operations.
+"""Handles SearchObjects, Anvil's S3 extension that finds the objects of a bucket by a filter and by words.
 
-`POST /BUCKET?search&prefix=reports/` with a query as JSON. Whoever may list the keys may search among them; a hit is an
-object that the caller could also get. Must not know: how objects are found.
+The request is `POST /BUCKET?search&prefix=reports/` with a JSON query. A caller may search the keys that it may list,
+and only objects that it may also read are returned.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ async def search_objects(call: Call) -> Response:
 
 
 async def page_of(call: Call, query: Query) -> Page:
-    """Raises `InvalidArgument`, `NoTextIndex`, `IndexNotReady`."""
+    """Run a query, and return one page of hits. Raises `InvalidArgument`, `NoTextIndex` or `IndexNotReady`."""
     searches: Searches | HybridSearch = searches_of(call)
     if query.near is not None:
         searches = await hybrid_search(call, query.near, searches_of(call))
@@ -57,7 +57,7 @@ def searches_of(call: Call) -> Searches:
 
 
 async def json_body(call: Call) -> object:
-    """Of none `{}`. Raises `InvalidArgument`."""
+    """Parse the request body as JSON, treating an empty body as `{}`. Raises `InvalidArgument` if it is malformed."""
     body = await call.body.read_all(MAX_QUERY_BYTES)
     try:
         return json.loads(body or b"{}")
@@ -78,7 +78,7 @@ def readable_by(call: Call) -> MayRead:
 
 
 async def readable(call: Call, versions: Sequence[ObjectVersion], *, with_tags: bool) -> list[bool]:
-    """Of each object whether GetObject would give it to the caller, and GetObjectTagging its tags."""
+    """Return whether the caller may call GetObject on each object, and with `with_tags` also GetObjectTagging."""
     bucket, authorization = call.bucket, call.authorization
     actions = (_GET, _GET_TAGS) if with_tags else (_GET,)
     accesses = [
@@ -101,7 +101,7 @@ async def _reader(call: Call, query: Query) -> Reader:
 
 
 def _listed(call: Call, prefix: str) -> Ranges:
-    """Who sees some folders and objects only searches among those."""
+    """Return the key ranges below `prefix` that the caller may list, and therefore search."""
     below = (KeyRange.below(prefix),)
     visible = call.authorization.visible
     if visible is None:

@@ -1,4 +1,4 @@
-"""Whether the caller may search in the vector index that a query names, and with what vector."""
+"""Authorizes and validates the vector part (`near`) of a search query."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ from s3gateway.vectors.parameters import Parameters, embedding_of
 
 
 async def hybrid_search(call: Call, near: Near, searches: Searches) -> HybridSearch:
-    """Raises `AccessDenied`, `InvalidArgument`, `NoSuchResource`."""
+    """Return a hybrid search on the vector index that `near` names, if the caller may query it.
+
+    Raises `AccessDenied`, `InvalidArgument` or `NoSuchResource`.
+    """
     vectors, principal = call.services.vectors, call.context.principal
     if vectors is None:
         raise not_implemented("a search near to a vector")

@@ -1,7 +1,7 @@
-"""PersonalDB: CreatePersonalDb, GetPersonalDb, SubmitPersonalDb, DeletePersonalDb. Anvil's own.
+"""Handles Anvil's S3 extensions CreatePersonalDb, GetPersonalDb, SubmitPersonalDb and DeletePersonalDb.
 
-`/BUCKET/GROUP?personaldb` is a group that shares a SQLite file. Who may read an object of that name may read the group,
-who may write it may submit changes. Must not know: how changes are checked, certified and chained.
+`/BUCKET/GROUP?personaldb` is a group that shares a SQLite file. Permission to read an object of that name allows
+reading the group, and permission to write it allows submitting changes.
 """
 
 from __future__ import annotations
@@ -34,13 +34,13 @@ from s3gateway.operations.copy_source import read_source
 from s3gateway.operations.sealing import unsealed
 
 _DIGITS: Final = 18
-"""Of an index."""
+"""The maximum number of digits in an entry's index."""
 _SHA256: Final = re.compile(r"[0-9a-f]{64}").fullmatch
 _NOT_INSTALLED: Final = "PersonalDB needs the package apsw on the node: pip install 'anvil-store[personaldb]'"
 
 
 class GroupOfCall:
-    """Implements `dataplane.personaldb.shared_group.SharedGroup` for the group of the address."""
+    """Implements `dataplane.personaldb.shared_group.SharedGroup` for the group that a request addresses."""
 
     def __init__(self, call: Call) -> None:
         call.authorization.after_handler()  # a group has no ACL that could still let the caller in
@@ -92,7 +92,7 @@ class GroupOfCall:
                 raise S3Error("AccessDenied", f"Access Denied: {reason}") from None
 
     async def delete(self) -> None:
-        """The files of its members stay as they are. Objects below its name stay too, and can now be deleted."""
+        """Delete the group. Its members' files remain. So do the objects below its name, which can now be deleted."""
         group = await self._find()
         await self._dbs.rows.delete(self._call.bucket.id, self._call.key)
         await self._call.audit(
@@ -107,14 +107,17 @@ class GroupOfCall:
 
 
 async def create_personal_db(call: Call) -> Response:
-    """The body is the schema, as `anvil/personaldb/format/schema.py` writes it."""
+    """Create a group. The body is its schema, as `anvil/personaldb/format/schema.py` writes it."""
     group = GroupOfCall(call)
     return json_response(_described(await group.create(await call.body.read_all(MAX_INLINE_BYTES))))
 
 
 async def get_personal_db(call: Call) -> Response:
-    """Its head and keys in a line of JSON, then the entries that follow `after`: each a line of JSON that tells its
-    length, and its payload. An object has a length of none."""
+    """Return the group's head and keys as a line of JSON, followed by a page of the entries after `after`.
+
+    Each entry is a line of JSON with the payload's length, followed by the payload. The length is null if the payload
+    is stored as an object.
+    """
     head, entries = await GroupOfCall(call).read(_number(call, "after"))
     parts = [_line(_described(head))]
     for entry in entries:
@@ -124,7 +127,10 @@ async def get_personal_db(call: Call) -> Response:
 
 
 async def submit_personal_db(call: Call) -> Response:
-    """The body is what `kind` says, a changeset unless it is given; or `sha256` names the object GROUP/KIND-SHA256."""
+    """Append an entry of the given `kind`, by default a changeset.
+
+    The payload is the request body or, if `sha256` is given, the object GROUP/KIND-SHA256.
+    """
     group, query = GroupOfCall(call), call.request.query
     payload_hash = query.get("sha256")
     payload = b"" if payload_hash else await call.body.read_all(MAX_INLINE_BYTES)
@@ -214,7 +220,10 @@ def _text(data: bytes) -> str:
 
 
 async def _payload_of_object(call: Call, kind: Kind, name: str) -> Payload:
-    """Raises AccessDenied, `NoSuchKey`, `EntityTooLarge`, `InvalidArgument`."""
+    """Open an uploaded payload object, and verify its size and hash.
+
+    Raises AccessDenied, `NoSuchKey`, `EntityTooLarge` or `InvalidArgument`.
+    """
     if _SHA256(name) is None:
         raise InvalidArgument("sha256", name[:100], "a SHA-256 has 64 hexadecimal digits, in lower case")
     key = f"{call.key}/{object_name(kind, name)}"

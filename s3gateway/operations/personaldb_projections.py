@@ -1,6 +1,6 @@
-"""Files derived from a PersonalDB group: PutPersonalDbProjections, GetPersonalDbProjections. Anvil's own.
+"""Handles Anvil's S3 extensions PutPersonalDbProjections and GetPersonalDbProjections.
 
-`dataplane/personaldb/projections.py` describes the definition. Must not know: how the files are made.
+A projection is a file derived from a PersonalDB group. `dataplane/personaldb/projections.py` describes its definition.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ async def put_personal_db_projections(call: Call) -> Response:
 
 
 async def get_personal_db_projections(call: Call) -> Response:
-    """With the entry that the files are at, and that of the group."""
+    """Return the group's projections, the last entry that their files include, and the group's last entry."""
     rows = _rows(call)
     return await _told(rows, await rows.find(call.bucket.id, call.key))
 

@@ -1,1 +1,1 @@
-"""The protocol of S3 Vectors: JSON in and out. What is done, `dataplane.metadata.vectors` does."""
+"""Implements the JSON protocol of S3 Vectors on top of `dataplane.metadata.vectors`."""

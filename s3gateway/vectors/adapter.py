@@ -1,7 +1,6 @@
-"""`VectorAdapter`: a request of S3 Vectors from its signature to its reply, beside S3's pipeline.
+"""Processes S3 Vectors requests from authentication to response, separately from the S3 pipeline.
 
-Its requests come to S3's port: what is signed for `s3vectors` names it in its credential scope. Must not know: ASGI,
-what any operation does.
+They arrive on the S3 port, and are recognized by the service name `s3vectors` in their credential scope.
 """
 
 from __future__ import annotations
@@ -41,22 +40,22 @@ from s3gateway.vectors.refusals import refusal
 logger = logging.getLogger(__name__)
 
 MAX_BODY_BYTES: Final = 20 << 20
-"""As S3 Vectors has it."""
+"""The maximum size of a request body, as in S3 Vectors."""
 MEMORY_FACTOR: Final = 4
-"""What the numbers of a body take while they are read, for each byte of it."""
+"""The bytes of memory needed per byte of a body while its numbers are parsed."""
 LARGE_BODY_BYTES: Final = 64 << 10
-"""From here on it is read beside the event loop."""
+"""The body size from which JSON is parsed in a thread instead of on the event loop."""
 
 _TAGS: Final = b"/tags/"
 _SIGNED: Final = re.compile(rb"/s3vectors/aws4_request\b")
 _ROWS: Final = {name: Operation(name, "POST", Scope.SERVICE, "") for name in OPERATIONS}
-"""As metrics and the access log name them."""
+"""The operation records by name, for metrics and the access log."""
 _PATHS: Final = {f"/{name}".encode(): name for name in OPERATIONS if "Tag" not in name}
 _OF_TAGS: Final = {"GET": "ListTagsForResource", "POST": "TagResource", "DELETE": "UntagResource"}
 
 
 def vector_operation(request: S3Request) -> str:
-    """The name of the operation of S3 Vectors that is asked for, or ""."""
+    """Return the name of the request's S3 Vectors operation, or "" for any other request."""
     path = request.raw_path
     name = _PATHS.get(path) or (_OF_TAGS.get(request.method) if path.startswith(_TAGS) else None)
     if not name or _SIGNED.search(request.headers.get(b"authorization", b"")) is None:
@@ -65,7 +64,7 @@ def vector_operation(request: S3Request) -> str:
 
 
 class VectorAdapter:
-    """One per worker."""
+    """The handler of S3 Vectors requests. Each worker has one instance."""
 
     def __init__(
         self,
@@ -74,7 +73,7 @@ class VectorAdapter:
         settings: GatewaySettings,
         objects: ObjectStore,
     ) -> None:
-        """`objects` keeps the quotas."""
+        """Set up the adapter. `objects` is used to enforce quotas."""
         self._objects = objects
         self._store = store
         self._authenticator = authenticator
@@ -83,7 +82,7 @@ class VectorAdapter:
     async def answer(
         self, name: str, context: RequestContext, stream: RequestStream, now_seconds: float, flight: Flight
     ) -> Response:
-        """Raises only what nobody expected and `ClientDisconnected`."""
+        """Run an operation and return its response. Only unexpected errors and `ClientDisconnected` propagate."""
         context.operation = _ROWS[name]
         try:
             result = await self._perform(name, context, stream, now_seconds, flight)
@@ -133,7 +132,7 @@ class VectorAdapter:
 
 
 def _as_signed(request: S3Request) -> S3Request:
-    """Other services than S3 sign the path encoded once more."""
+    """Return the request with its path encoded a second time, which is how services other than S3 sign it."""
     path = quote(request.raw_path, safe="/~").encode()
     return S3Request(request.method, path, request.raw_query, request.headers)
 
@@ -158,7 +157,7 @@ async def _parse(body: bytes) -> dict[str, Any]:
 
 
 async def _written(result: Mapping[str, Any]) -> bytes:
-    """Of a hundred vectors in a thread: their numbers take a while."""
+    """Serialize a result as JSON. A result with vector data is slow to format, so that runs in a thread."""
     write = partial(json.dumps, result, ensure_ascii=False, separators=(",", ":"))
     vectors = result.get("vectors")
     text = await asyncio.to_thread(write) if vectors and "data" in vectors[0] else write()

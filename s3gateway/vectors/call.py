@@ -1,6 +1,6 @@
-"""`VectorCall`: what an operation of S3 Vectors is given. Finds what it is about, and asks whether the caller may.
+"""Provides the context of an S3 Vectors operation, which looks up its bucket or index and authorizes the caller.
 
-Nobody learns whether something exists that they have no permission for. Must not know: HTTP, single operations.
+A caller without permission cannot find out whether a resource exists.
 """
 
 from __future__ import annotations
@@ -29,15 +29,18 @@ _ARN: Final = re.compile(r"arn:[a-z0-9-]+:s3vectors:[a-z0-9-]*:([^:/]*):bucket/(
 @dataclass(frozen=True, slots=True)
 class VectorCall:
     action: str
-    """`s3vectors:QueryVectors`."""
+    """The policy action, such as `s3vectors:QueryVectors`."""
     parameters: Parameters
     principal: Principal
     values: Values
-    """What the request has for the condition keys of policies."""
+    """The request's values for policy condition keys."""
     region: str
     store: VectorStore
     require_room: Callable[[int], Awaitable[None]] | None = None
-    """Raises `StorageQuotaExceeded` unless the tenant's quota has this many bytes left. None if the call only reads."""
+    """A check that raises `StorageQuotaExceeded` unless the tenant has this many bytes left.
+
+    None for read-only calls.
+    """
 
     @property
     def tenant_id(self) -> int:
@@ -48,7 +51,7 @@ class VectorCall:
         return f"arn:aws:{SERVICE}:{self.region}:{self.principal.account}:{place}"
 
     def require(self, resource: str, policy: str | None = None, *, action: str = "") -> None:
-        """Raises `AccessDenied`."""
+        """Raise `AccessDenied` unless the caller may perform the action on the resource."""
         action = action or self.action
         principal = self.principal
         decision = decide_resource(
@@ -61,11 +64,11 @@ class VectorCall:
             )
 
     def require_account(self) -> None:
-        """For what concerns no single bucket."""
+        """Authorize an action that applies to the whole account instead of one bucket."""
         self.require(f"arn:aws:{SERVICE}:{self.region}:{self.principal.account}:bucket/*")
 
     async def bucket(self, new_index: str = "") -> VectorBucket:
-        """The one that the parameters name. `new_index`: what is to be made in it."""
+        """Authorize the call and return the bucket that it names. `new_index` names an index to be created in it."""
         name = self.bucket_name()
         resource = self.arn(name, new_index)
         try:
@@ -77,7 +80,7 @@ class VectorCall:
         return found
 
     async def index(self, *also: str) -> VectorIndex:
-        """Likewise. `also`: other actions that the request needs."""
+        """Authorize the call and return the index that it names. `also` lists further actions that it requires."""
         bucket, name = self._index_name()
         resource = self.arn(bucket, name)
         try:
@@ -103,7 +106,7 @@ class VectorCall:
         return bucket, index
 
     def names_of(self, parameter: str) -> tuple[str, str]:
-        """Of an ARN: a bucket and an index, or "". One of another account names nothing."""
+        """Return the bucket and the index (or "") of an ARN parameter. Raises `AccessDenied` for another account."""
         arn = self.parameters.text(parameter)
         match = _ARN.fullmatch(arn)
         if match is None:
@@ -117,7 +120,7 @@ class VectorCall:
 
 @lru_cache(maxsize=256)
 def read_vector_policy(policy: str) -> Policy:
-    """One that an older version cannot read denies everything."""
+    """Parse a stored vector bucket policy. A policy that this release cannot parse denies everything."""
     try:
         return warned(parse_service_policy(policy, SERVICE, stored=True))
     except MalformedPolicy:

@@ -30,14 +30,14 @@ from s3gateway.vectors.query_pages import nearest_page
 MOST_DIMENSIONS: Final = 4_096
 MOST_HIDDEN_KEYS: Final = 10
 MOST_VECTORS: Final = 500
-"""That one request puts or deletes."""
+"""The maximum number of vectors that one request can put or delete."""
 MOST_GOT: Final = 100
 MOST_NEAREST: Final = 10_000
 MOST_LISTED: Final = 1_000
 LISTED: Final = 500
-"""Where the request does not say."""
+"""The default page size of listings."""
 MOST_LISTED_BYTES: Final = 4 << 20
-"""Of the numbers in one page."""
+"""The maximum size of the vector data in one page of a listing."""
 _NUMBER_BYTES: Final = 4
 
 GET_VECTORS: Final = f"{SERVICE}:GetVectors"
@@ -337,7 +337,7 @@ def _refuse_encryption(parameters: Parameters) -> None:
 
 
 def _page(parameters: Parameters, most: int) -> tuple[int, str]:
-    """How many are asked for, and after which name."""
+    """Return the requested page size, and the name after which the page starts."""
     limit = parameters.number("maxResults", min(LISTED, most), least=1, most=most)
     token = parameters.text("nextToken", "")
     try:
@@ -353,7 +353,7 @@ def _next(found: list[Any], limit: int, name: Callable[[Any], str]) -> Result:
 
 
 async def update_metadata_configuration(call: VectorCall) -> Result:
-    """It is about the text that indexes search, which there is none of."""
+    """Reject the request. It configures text search in vector indexes, which is not supported."""
     await call.index()
     raise InvalidArgument("textSearchConfigurations", "...", "text in vector indexes cannot be searched")
 
@@ -362,7 +362,7 @@ Handler: TypeAlias = Callable[[VectorCall], Awaitable[Result]]
 
 
 def _named(handlers: Iterable[Handler]) -> dict[str, Handler]:
-    """`QueryVectors` by `query_vectors`."""
+    """Map operation names to their handlers, such as `QueryVectors` to `query_vectors`."""
     return {"".join(map(str.capitalize, handler.__name__.split("_"))): handler for handler in handlers}
 
 

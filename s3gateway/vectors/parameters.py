@@ -1,6 +1,6 @@
-"""`Parameters`: the JSON of a request of S3 Vectors, read by name and kind. Pure.
+"""Reads and validates the JSON parameters of an S3 Vectors request.
 
-Every refusal is an `InvalidArgument` that names the place, the value and what belongs there.
+Every error is an `InvalidArgument` that names the parameter, its value and what was expected.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ MOST_FILTERABLE_BYTES: Final = 2 << 10
 MOST_METADATA_KEYS: Final = 50
 MOST_KEY_CHARACTERS: Final = 1_024
 _GREATEST: Final = 3.4028234663852886e38
-"""Of a float32."""
+"""The largest finite float32."""
 _NAME: Final = re.compile(r"[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
 _SHOWN: Final = 64
 
@@ -73,7 +73,7 @@ class Parameters:
             raise InvalidArgument(name, shown(value), f"it must be one of {', '.join(choices)}") from None
 
     def name(self, name: str) -> str:
-        """Of a bucket or an index."""
+        """Return a parameter that must be a valid name for a bucket or an index."""
         value = self.required(name)
         if not isinstance(value, str) or _NAME.fullmatch(value) is None:
             rule = "it has 3 to 63 lower-case letters, digits, hyphens and dots, with a letter or digit at each end"
@@ -103,7 +103,7 @@ def key_of(value: object, place: str) -> str:
 
 
 def embedding_of(value: object, place: str, dimension: int, *, may_be_zero: bool) -> str:
-    """`{"float32": [...]}` as text for the database."""
+    """Validate a vector of the form `{"float32": [...]}`, and return it as text for the database."""
     numbers = value.get("float32") if isinstance(value, dict) else None
     if not isinstance(numbers, list):
         raise InvalidArgument(place, shown(value), 'it must be an object like {"float32": [0.1, 0.2]}')

@@ -1,4 +1,4 @@
-"""What refusals are called by S3 Vectors, as JSON. Pure. A test proves that every domain error has a name."""
+"""Maps errors to the JSON error responses of S3 Vectors. A test checks that every domain error is covered."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _OF_REQUESTS: Final = {400: "ValidationException", 403: "AccessDeniedException",
 
 
 def refusal(error: errors.DomainError | S3Error) -> Refusal:
-    """`S3Error`: the request itself, or its signature, is wrong."""
+    """Return the S3 Vectors response for an error. An `S3Error` means that the request or its signature is invalid."""
     document: dict[str, Any] = {"message": str(error)}
     if isinstance(error, S3Error):
         document["message"] = error.message
