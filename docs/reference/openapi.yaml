@@ -3284,8 +3284,8 @@ paths:
   /api/v1/personaldb/keys/:
     get:
       operationId: personaldb_keys_list
-      description: 'Of the node''s region. Everybody may read them: so anybody can
-        check what a group agreed on.'
+      description: The PersonalDB public keys of the node's region. Anyone may read
+        them to verify a group's history.
       summary: Public keys that certify PersonalDB entries
       tags:
       - personaldb
@@ -3302,8 +3302,8 @@ paths:
           $ref: '#/components/responses/Problem'
     post:
       operationId: personaldb_keys_rotate
-      description: Makes a new key, which signs from now on.
-      summary: Makes a new key, which signs from now on
+      description: Create a new key, which signs all entries from now on.
+      summary: Create a new key, which signs all entries from now on
       tags:
       - personaldb
       security:
@@ -3331,9 +3331,9 @@ paths:
   /api/v1/personaldb/keys/{name}/revoke/:
     post:
       operationId: personaldb_keys_revoke
-      description: 'Revokes a stolen key: a new one signs instead, and vouches for
-        what this one has signed.'
-      summary: Revokes a stolen key
+      description: Revoke a compromised key. Another key takes over and vouches for
+        the entries that this one has signed.
+      summary: Revoke a compromised key
       parameters:
       - in: path
         name: name
@@ -3986,10 +3986,11 @@ paths:
     post:
       operationId: search
       description: |-
-        Objects of a bucket by key, size, time, content type, tags and metadata, in the order of their keys; or documents
-        by their words, the best first.
-      summary: Objects of a bucket by key, size, time, content type, tags and metadata,
-        in the order of their keys
+        Search the objects of a bucket.
+
+        Searches by key, size, time, content type, tags and metadata return hits in key order. Full-text searches return the
+        best matches first.
+      summary: Search the objects of a bucket
       tags:
       - search
       requestBody:
