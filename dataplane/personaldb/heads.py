@@ -58,11 +58,12 @@ class Heads:
         try:
             while self._waiting:
                 await asyncio.sleep(self._look_seconds)
+                waiting = dict(self._waiting)  # The result says nothing about callers that arrive during the query.
                 try:
-                    found = await self._places.places({wanted.group_id for wanted in self._waiting.values()})
+                    found = await self._places.places({wanted.group_id for wanted in waiting.values()})
                 except MetadataUnavailable:
                     continue
-                for moved, wanted in self._waiting.items():
+                for moved, wanted in waiting.items():
                     place = found.get(wanted.group_id)
                     if moved.done():
                         continue

@@ -119,12 +119,9 @@ class SharedFile:
             finally:
                 agreed.close()
             confirmed = SharedFile(self._path, self._group, replace(self._declarations, allow_deletions=True))
-            return replace(
-                confirmed._sync(Policy.MINE),
-                received=before.received,
-                conflicts=before.conflicts,
-                undo_index=before.index,
-            )
+            after = confirmed._sync(Policy.MINE)
+            conflicts = [*before.conflicts, *after.conflicts]
+            return replace(after, received=before.received, conflicts=conflicts, undo_index=before.index)
 
     def repair(self) -> Repair:
         """Upload damaged payloads again, then sync, withdraw an inapplicable schema and replace a damaged snapshot."""
