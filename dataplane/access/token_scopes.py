@@ -16,7 +16,7 @@ from dataplane.access.policy.document import Question
 from dataplane.access.policy.scope import KeyScope
 from dataplane.contracts import Grant, Principal
 from dataplane.identity import Entitlements, Standing
-from dataplane.metadata.listings.key_ranges import ALL_KEYS, without
+from dataplane.metadata.listings.key_ranges import ALL_KEYS, NO_KEYS, Ranges, without
 
 _LIST_BUCKET: Final = "s3:ListBucket"
 _LIST_BUCKETS: Final = "s3:ListAllMyBuckets"
@@ -65,6 +65,10 @@ class ScopedPolicies:
     def scope(self, question: Question, bucket: str, granted: KeyScope, /) -> KeyScope:
         own = granted if self.policies is None else self.policies.scope(question, bucket, granted)
         return own.doubting(without(ALL_KEYS, granted.sure))
+
+    def denied_keys(self, question: Question, bucket: str, /) -> Ranges:
+        """Return the keys that the app's policies may deny. Keys outside the scopes have no Deny statement."""
+        return NO_KEYS if self.policies is None else self.policies.denied_keys(question, bucket)
 
     def needs_existing_tags(self, actions: Sequence[str]) -> bool:
         return self.policies is not None and self.policies.needs_existing_tags(actions)

@@ -199,7 +199,7 @@ class Authorization:
         return decision.reason in (Reason.POLICY_DENIES, Reason.IDENTITY_DENIES)
 
     def denied_keys(self, access: Access) -> Ranges:
-        """Return an upper bound on the keys for which `denies` is true. The key of `access` is ignored."""
+        """Return an upper bound on the keys that a Deny statement covers. The key of `access` is ignored."""
         evaluator = self._policies(access.bucket)
         return NO_KEYS if evaluator is None else evaluator.denied_keys(access.policy_actions, access.bucket)
 
