@@ -16,6 +16,7 @@ import apsw
 
 from anvil.personaldb.format.entries import GENESIS, check_entry, sha256
 from anvil.personaldb.format.schema import read_schema
+from dataplane.native.v1 import auth_pb2, auth_pb2_grpc
 from dataplane.native.v1 import personaldb_pb2 as messages
 from dataplane.native.v1 import personaldb_pb2_grpc as service
 from tests.support.programs.personaldb import SCHEMA, Device
@@ -27,9 +28,9 @@ DEADLINE_SECONDS = 300
 class Member:
     """Somebody's calls about the group `notes` of a bucket."""
 
-    def __init__(self, channel: grpc.Channel, app: App, bucket: str) -> None:
+    def __init__(self, channel: grpc.Channel, app: App, bucket: str, token: str = "") -> None:
         self._stub: Any = service.PersonalDbServiceStub(channel)  # type: ignore[no-untyped-call]
-        self._bearer = (("authorization", f"Bearer {app.access_key}:{app.secret_key}"),)
+        self._bearer = (("authorization", "Bearer " + (token or f"{app.access_key}:{app.secret_key}")),)
         self._bucket = bucket
 
     def ask(self, method: str, **fields: Any) -> Any:
@@ -125,3 +126,14 @@ def test_permissions_are_those_of_an_object(s3_node: S3Node, channel: grpc.Chann
         asked = {"index": 2, "previous": head.hash, "payload": milk, **fields}
         assert member.refusal("SubmitEntry", **asked) == wrong, fields
     assert member.ask("GetPersonalDb") == head
+
+
+def test_a_token_for_the_group_may_change_its_tables(s3_node: S3Node, channel: grpc.Channel, bucket: str) -> None:
+    app, database = s3_node.main, apsw.Connection(":memory:")
+    database.execute(SCHEMA)
+    head = Member(channel, app, bucket).ask("CreatePersonalDb", schema=read_schema(database).document())
+    scopes = [f"object:{action}|{bucket}/notes" for action in ("read", "write")]
+    request = auth_pb2.GetAccessTokenRequest(client_id=app.access_key, client_secret=app.secret_key, scopes=scopes)
+    member = Member(channel, app, bucket, auth_pb2_grpc.AuthServiceStub(channel).GetAccessToken(request).access_token)
+    member.ask("SubmitEntry", index=2, previous=head.hash, payload=changes("INSERT INTO notes VALUES (1, 'milk', '')"))
+    assert member.ask("GetPersonalDb").index == 2
