@@ -222,6 +222,10 @@ crash: $(DEV_STAMP) ## Kill parts of a loaded node again and again and read ever
 drive-proof: $(DEV_STAMP) ## Destroy every pair of a loaded node's drives in turn, and see that nothing is lost
 	@$(BIN)/pytest -q -s tests/faults/proof_of_drive_loss.py $(ARGS)
 
+.PHONY: start-time
+start-time: $(DEV_STAMP) ## Measure whether a node's second start takes under three seconds
+	@$(BIN)/pytest -q tests/integration/node/proof_of_start_time.py $(ARGS)
+
 .PHONY: mirror-cost
 mirror-cost: $(DEV_STAMP) ## Measure what the database's mirrors cost, and the time of a recovery: ARGS="--help"
 	$(BIN)/python -m tests.performance.mirror_cost $(ARGS)

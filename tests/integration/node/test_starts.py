@@ -6,7 +6,6 @@ import os
 import re
 import socket
 import stat
-import time
 import urllib.parse
 import urllib.request
 from pathlib import Path
@@ -14,21 +13,15 @@ from pathlib import Path
 import pytest
 
 from anvil_site.databases.postgres import find_binaries
-from anvil_site.process_statistics import node_processes
-from tests.integration.node.conftest import Node, StartNode
+from tests.integration.node.conftest import StartNode
 from tests.support.waiting import wait_until
-
-SECOND_START_SECONDS = 3.0
-START_ATTEMPTS = 4
-LOOP_SECONDS = 0.2
-"""Of `_loop_seconds` on that core."""
 
 
 def mode_of(path: Path) -> int:
     return stat.S_IMODE(path.stat().st_mode)
 
 
-def test_a_first_start_serves_and_a_second_one_finds_everything_soon(start_node: StartNode) -> None:
+def test_a_first_start_serves_and_a_second_one_finds_everything(start_node: StartNode) -> None:
     node = start_node(from_nothing=True)
     node.wait_ready()
     given = node.credentials
@@ -64,7 +57,8 @@ def test_a_first_start_serves_and_a_second_one_finds_everything_soon(start_node:
     assert node.stop() == 0
     assert not (node.storage / "run" / "node.json").exists()
 
-    again = _started_quickly(start_node)
+    again = start_node(environ={"WORKERS": "2"})
+    again.wait_ready()
     assert again.description["node_id"] == node_id
     assert {**again.credentials, "AWS_ENDPOINT_URL": "", "ANVIL_ADMIN_URL": ""} == {
         **given,
@@ -75,33 +69,6 @@ def test_a_first_start_serves_and_a_second_one_finds_everything_soon(start_node:
     s3 = again.s3()
     for key, body in bodies.items():
         assert s3.get_object(Bucket="photos", Key=key)["Body"].read() == body
-
-
-def _started_quickly(start_node: StartNode) -> Node:
-    """The node, ready in under three seconds.
-
-    Where other work shares the cores, what the start itself needs of one must be under that; more where a core is
-    slower than the one that this was asked for on. A busy machine slows some starts, not all.
-    """
-    took = []
-    for _ in range(START_ATTEMPTS):
-        node = start_node(environ={"WORKERS": "2"})
-        wall_seconds = node.wait_ready()
-        processes = {process.name: process.cpu_seconds for process in node_processes(node.process.pid)}
-        path_seconds = processes["supervisor"] + processes["postgres"] + processes["anvil-worker-1"]
-        took.append(f"{wall_seconds:.2f} s, {path_seconds:.2f} s of CPU, load {os.getloadavg()[0]:.1f}")
-        if min(wall_seconds, path_seconds) < SECOND_START_SECONDS * max(1.0, _loop_seconds() / LOOP_SECONDS):
-            return node
-        assert node.stop() == 0
-    pytest.fail(f"not ready in {SECOND_START_SECONDS} s: {took}")
-
-
-def _loop_seconds() -> float:
-    """CPU time of a fixed piece of work."""
-    began = time.process_time()
-    for _ in range(10_000_000):
-        pass
-    return time.process_time() - began
 
 
 def test_the_console_lets_the_first_user_in(start_node: StartNode) -> None:
