@@ -67,6 +67,12 @@ def bucket(s3: Any, request: pytest.FixtureRequest) -> str:
     return name
 
 
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark the repetition of a task at phone width as long. The layout of every page is checked at both widths."""
+    if item.name.endswith("[phone]") and not item.name.startswith("test_every_page_fits"):
+        item.add_marker(pytest.mark.long)
+
+
 @pytest.fixture(params=sorted(WIDTHS))
 def browser(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[WebDriver]:
     chromium, driver = shutil.which("chromium"), shutil.which("chromedriver")

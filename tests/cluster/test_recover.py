@@ -223,6 +223,7 @@ def assert_later_shards_wait_for_a_decision(disaster: Disaster, databases: Datab
     wait_until(lambda: not any(file.exists() for file in later), "they are removed", pause_seconds=POLL_SECONDS)
 
 
+@pytest.mark.long
 def test_two_nodes_recover_without_the_dead_one(disaster: Disaster, databases: Databases, tmp_path: Path) -> None:
     disaster = disaster.copied_to(tmp_path, NAMES[1:])
     two, three = (disaster.environ(name, databases) for name in NAMES[1:])

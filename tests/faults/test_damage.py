@@ -134,6 +134,7 @@ def test_three_stores_gone_is_a_clean_refusal_and_back_all_is_well(node: Damaged
 
 
 @NEEDS_MOUNTS
+@pytest.mark.long
 def test_a_full_and_a_read_only_drive(tmp_path: Path) -> None:
     directory = tmp_path / "node"
     with ExitStack() as drives:

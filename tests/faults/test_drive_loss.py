@@ -113,6 +113,7 @@ def test_the_old_first_drive_never_serves_its_database(tmp_path: Path) -> None:
         assert keys(node) == {"new"}
 
 
+@pytest.mark.long
 def test_a_mirror_that_may_lack_writes_is_used_only_when_the_loss_is_accepted(tmp_path: Path) -> None:
     with drive_node(tmp_path, 3) as node:
         node.start()
@@ -137,6 +138,7 @@ def test_a_mirror_that_may_lack_writes_is_used_only_when_the_loss_is_accepted(tm
         assert list(tmp_path.glob("d*/shards/*/*/*-*.?")), "nor a shard of what was lost"
 
 
+@pytest.mark.long
 def test_two_histories_are_refused_until_the_operator_chooses(tmp_path: Path) -> None:
     with drive_node(tmp_path, 2) as node:
         left, right = node.paths
@@ -158,6 +160,7 @@ def test_two_histories_are_refused_until_the_operator_chooses(tmp_path: Path) ->
         assert list((right / "set-aside").glob("*/postgres/data/PG_VERSION"))
 
 
+@pytest.mark.long
 def test_changes_by_commands_while_no_node_runs_are_mirrored(tmp_path: Path) -> None:
     with drive_node(tmp_path, 3) as node:
         node.start()
@@ -172,6 +175,7 @@ def test_changes_by_commands_while_no_node_runs_are_mirrored(tmp_path: Path) -> 
         assert "offline" in node.command("admin", "tenants", "list").stdout
 
 
+@pytest.mark.long
 def test_secrets_are_restored_and_no_other_store_reveals_them(tmp_path: Path) -> None:
     with drive_node(tmp_path, 3) as node:
         node.start()
@@ -219,6 +223,7 @@ def test_a_missing_database_or_key_is_never_a_first_start(tmp_path: Path) -> Non
         load.check()
 
 
+@pytest.mark.long
 def test_an_unmirrored_database_is_recovered_from_a_snapshot(tmp_path: Path) -> None:
     options = {"METADATA_SNAPSHOT_INTERVAL_SECONDS": "1", "METADATA_SNAPSHOT_TIME_PERCENT": "100"}
     with drive_node(tmp_path, 3, options) as node:
@@ -262,6 +267,7 @@ def test_an_unmirrored_database_is_recovered_from_a_snapshot(tmp_path: Path) -> 
         node.wait_mirrored(1)
 
 
+@pytest.mark.long
 def test_a_node_with_its_own_database_keeps_its_identity(databases: Databases, tmp_path: Path) -> None:
     options = {
         "GLOBAL_DATABASE_URL": databases.global_url,

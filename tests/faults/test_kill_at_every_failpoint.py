@@ -143,6 +143,7 @@ async def test_a_kill_loses_nothing_and_leaves_nothing_half(
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
+@pytest.mark.long
 def test_a_first_start_that_is_killed_is_finished_by_the_next(tmp_path: Path) -> None:
     """Each gets a point further than the one before; the last serves."""
     storage = tmp_path / "d"

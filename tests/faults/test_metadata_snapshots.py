@@ -113,6 +113,7 @@ def test_the_stores_hold_two_encrypted_snapshots(site: Site, databases: Database
     assert not any(b"control_tenant" in file.read_bytes() for file in snapshot_files(site.stores))
 
 
+@pytest.mark.long
 def test_mistakes_are_refused_and_change_nothing(site: Site, databases: Databases, tmp_path: Path) -> None:
     def refusal(*flags: str, **options: str) -> str:
         return recover(site.environ(databases, **options), *flags, status=1)[1]
@@ -163,6 +164,7 @@ def test_a_damaged_snapshot_is_rebuilt_from_parity_or_skipped(site: Site) -> Non
         assert [snapshot.prefix for snapshot in read_catalog(databases).kept] == [older.prefix]
 
 
+@pytest.mark.long
 def test_a_killed_recovery_is_finished_by_the_next_run(site: Site, databases: Databases) -> None:
     environ = site.environ(databases)
     with psycopg.connect(databases.regional_url) as obstacle:
@@ -202,6 +204,7 @@ async def re_encode(stores: Sequence[Path]) -> None:
         file.unlink()
 
 
+@pytest.mark.long
 def test_shards_that_were_re_encoded_onto_new_stores_are_adopted(site: Site, databases: Databases) -> None:
     grown = replace(site, store_count=6)
     asyncio.run(re_encode(grown.stores))
@@ -213,6 +216,7 @@ def test_shards_that_were_re_encoded_onto_new_stores_are_adopted(site: Site, dat
         assert grown.read_all(node) == BODIES
 
 
+@pytest.mark.long
 def test_a_node_on_an_empty_database_keeps_the_lost_one_s_snapshots(site: Site, databases: Databases) -> None:
     before = {file: file.read_bytes() for file in [*snapshot_files(site.stores), *snapshots.object_files(site.stores)]}
     options = {"ALLOW_EMPTY_DATABASE": "true", "ORPHAN_GRACE_SECONDS": "0", "SWEEP_INTERVAL_SECONDS": "1"}
@@ -227,6 +231,7 @@ def test_a_node_on_an_empty_database_keeps_the_lost_one_s_snapshots(site: Site, 
     assert keys_in(databases) == set(BODIES)
 
 
+@pytest.mark.long
 def test_a_kill_during_a_snapshot_loses_and_leaks_nothing(site: Site, databases: Databases) -> None:
     recover(site.environ(databases), status=0)
     before = snapshot_files(site.stores)
@@ -246,6 +251,7 @@ def test_a_kill_during_a_snapshot_loses_and_leaks_nothing(site: Site, databases:
     assert snapshot_files(site.stores) == sorted(f for each in kept for f in snapshot_files(site.stores, each.prefix))
 
 
+@pytest.mark.long
 def test_an_idle_node_makes_snapshots_only_to_replace_damaged_ones(site: Site, databases: Databases) -> None:
     def newest() -> SnapshotLayout:
         return read_catalog(databases).kept[-1]

@@ -75,6 +75,7 @@ def real_drive(directory: Path, name: str) -> Iterator[CrashableDrive]:
         drive.remove()
 
 
+@pytest.mark.long
 def test_kills_while_mirrors_are_built_and_dropped_and_during_recovery(tmp_path: Path) -> None:
     with drive_node(tmp_path, 4) as node:
         node.start(EMBEDDED_DATABASE_MIRRORS="off")
@@ -250,6 +251,7 @@ def test_the_database_leaves_a_drive_that_fails_under_it(fault: str, tmp_path: P
 
 
 @needs_mounts
+@pytest.mark.long
 def test_a_node_starts_on_a_drive_that_others_have_filled(tmp_path: Path) -> None:
     with small_drive(tmp_path / "d1", mib=500), drive_node(tmp_path, 1) as node:
         node.start()

@@ -42,6 +42,7 @@ def client(proxy: Proxy, app: Mapping[str, str]) -> Any:
     )
 
 
+@pytest.mark.long
 def test_retries_of_clients_hide_it(databases: Databases, tmp_path: Path) -> None:
     with ExitStack() as stack:
         pooler = stack.enter_context(pgbouncer(tmp_path / "pooler", databases.global_url))

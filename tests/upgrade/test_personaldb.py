@@ -15,7 +15,7 @@ from tests.support.programs.migrations import rebuild
 from tests.support.programs.personaldb import SCHEMA, Device
 from tests.upgrade.checkout import software_or_skip
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 WITHOUT_MIGRATIONS = "5d7618d7"
 ADD_VIEWS = rebuild("notes", "id INTEGER PRIMARY KEY, title TEXT, body TEXT, views INT NOT NULL", "*, 0")
@@ -108,7 +108,6 @@ def test_a_stuck_group_is_repaired(groups: Groups, node: DriveNode, tmp_path: Pa
     assert author.anvil("verify", "notes.db")[0]["unsent"] == 0
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("groups")
 def test_an_old_device_can_no_longer_stop_a_group(node: DriveNode, tmp_path: Path) -> None:
     author, phone = share(node, tmp_path, "guarded", software_or_skip(WITHOUT_MIGRATIONS))

@@ -17,7 +17,7 @@ from tests.support.text_search import keys, make_index, wait_for_index, wait_unt
 from tests.support.waiting import wait_until
 from tests.upgrade.checkout import software_or_skip
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 WITHOUT_PASSAGES = "5d7618d7"
 BUCKET = "documents"
@@ -50,7 +50,7 @@ def change_lease(node: RunningNode, statement: str) -> None:
         assert connection.execute(statement, [FORMAT_1_LEASE]).rowcount == 1
 
 
-@pytest.mark.parametrize("rolls_back", [False, pytest.param(True, marks=pytest.mark.long)], ids=["upgrade", "rollback"])
+@pytest.mark.parametrize("rolls_back", [False, True], ids=["upgrade", "rollback"])
 def test_a_released_index_answers_until_it_is_rebuilt(tmp_path: Path, rolls_back: bool) -> None:
     released = software_or_skip(WITHOUT_PASSAGES)
     with running_node(tmp_path, workers=1, software=released) as node:

@@ -44,6 +44,7 @@ def test_an_installed_node_serves(sources: Path, tmp_path: Path) -> None:
     assert installed.run("-c", "import control, dataplane, gossip; print(control.OWNER)") == "another\n"
 
 
+@pytest.mark.long
 def test_a_machine_without_a_compiler_serves(sources: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Slower, which the node says when it starts."""
     shutil.rmtree(sources / "build", ignore_errors=True)

@@ -335,6 +335,7 @@ def killed(node: Node, arguments: tuple[str, ...], when: Callable[[], object]) -
     assert running.wait() == -signal.SIGKILL
 
 
+@pytest.mark.long
 def test_create_and_restore_go_on_after_they_were_killed(node: Node, start_node: StartNode, tmp_path: Path) -> None:
     place = tmp_path / "backups"
     s3 = node.s3()
@@ -357,6 +358,7 @@ def test_create_and_restore_go_on_after_they_were_killed(node: Node, start_node:
     assert require_content(restored) == OLD + 200
 
 
+@pytest.mark.long
 def test_backups_go_to_a_bucket_by_schedule_and_old_ones_are_removed(node: Node, tmp_path: Path) -> None:
     s3 = node.s3()
     s3.create_bucket(Bucket="backups")
@@ -424,6 +426,7 @@ def servers(tmp_path: Path) -> Iterator[list[str]]:
             server.stop()
 
 
+@pytest.mark.long
 def test_a_lost_region_comes_back_beside_the_global_database(
     start_node: StartNode, servers: list[str], tmp_path: Path
 ) -> None:

@@ -55,6 +55,7 @@ def members_check(node: Node) -> dict[str, Any]:
     return check
 
 
+@pytest.mark.long
 def test_nodes_find_each_other_and_notice_who_goes(start_member: StartMember) -> None:
     first = start_member("a")
     first.wait_ready()
@@ -89,6 +90,7 @@ def test_nodes_that_are_told_no_address_find_each_other_in_the_database(start_me
         wait_until(lambda node=node: members_check(node)["detail"] == "3 members", "all are known")
 
 
+@pytest.mark.long
 def test_a_first_node_and_one_that_was_a_member_come_up_alone(start_member: StartMember) -> None:
     """Though nobody answers where they were told to look."""
     gone = "/ip4/127.0.0.1/udp/9/quic-v1"
@@ -148,6 +150,7 @@ def test_objects_lie_on_three_nodes_and_outlive_one(start_member: StartMember) -
             assert client.get_object(Bucket="bucket", Key=key)["Body"].read() == data, key
 
 
+@pytest.mark.long
 def test_another_node_names_a_lost_drive(start_member: StartMember, tmp_path: Path) -> None:
     first = start_member("a")
     first.wait_ready()

@@ -48,6 +48,7 @@ def wait_for_metric(node: Node, name: str, value: float, **labels: str) -> None:
     wait_until(lambda: metric(node, name, **labels) >= value, f"{name} {labels} to be {value}")
 
 
+@pytest.mark.long
 def test_large_transfers_keep_every_process_small(start_node: StartNode, tmp_path: Path) -> None:
     """All on one worker, over six stores: what costs most. Each byte is compared."""
     stores = ",".join(str(tmp_path / f"drive-{number}") for number in range(1, 6))
