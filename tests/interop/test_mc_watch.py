@@ -26,9 +26,16 @@ def test_mirror_copies_every_new_key(s3_node: S3Node, tmp_path: Path, all_bucket
     host = app.url.replace("://", f"://{app.access_key}:{app.secret_key}@")
     environment = {"PATH": os.environ["PATH"], "MC_CONFIG_DIR": str(tmp_path / "mc"), "MC_HOST_a": host}
     command = [program("mc"), "--quiet", "mirror", "--watch", "a" if all_buckets else f"a/{bucket}", str(target)]
+
+    def is_watching() -> bool:
+        """mc opens its watch concurrently with its first pass, and does not report when it is open."""
+        s3.put_object(Bucket=bucket, Key="probe", Body=b"x")
+        return (folder / "probe").exists()
+
     with subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL) as mirror:
         try:
             wait_until((folder / "before").exists, "the first pass copied the bucket")
+            wait_until(is_watching, "the watch is open")
             for key in KEYS:
                 s3.put_object(Bucket=bucket, Key=key, Body=b"x")
             wait_until(lambda: all((folder / key).exists() for key in KEYS), "the watch copied every key")

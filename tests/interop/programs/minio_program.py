@@ -93,7 +93,7 @@ def listen() -> None:
                     break
         stop.set()
         writing.result()
-    expect({key for _, key in heard}, {"in/a+b.txt"}, "keys")
+    expect({key for _, key in heard}, {"in/a b.txt"}, "keys")
     expect({name for name, _ in heard}, {"s3:ObjectCreated:Put", "s3:ObjectRemoved:Delete"}, "events")
     empty_and_delete(bucket)
 
