@@ -41,6 +41,7 @@ def terraform(s3_node: S3Node, tmp_path: Path) -> Iterator[Terraform]:
         yield made
 
 
+@pytest.mark.long
 def test_a_bucket_with_all_that_belongs_to_it(terraform: Terraform) -> None:
     apply = ("apply", "-auto-approve", "-input=false", "-no-color")
     terraform.run(*apply)
