@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import os
 from collections import defaultdict
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
@@ -18,29 +19,35 @@ ESTABLISHED: Final = "01"
 def connect_to_every_worker(node: RunningNode, workers: int, each: int) -> list[http.client.HTTPConnection]:
     """Open connections, `each` with every one of the `workers`."""
     held: dict[int, list[http.client.HTTPConnection]] = defaultdict(list)
-    for _ in range(MOST_CONNECTIONS):
-        connection = http.client.HTTPConnection("127.0.0.1", node.port, timeout=60)
-        connection.request("GET", "/")  # answered: then it was accepted
-        connection.getresponse().read()
-        mine = held[_holder(node, connection)]
-        if len(mine) < each:
-            mine.append(connection)
-        else:
-            connection.close()
-        if len(held) == workers and all(len(some) == each for some in held.values()):
-            return [connection for some in held.values() for connection in some]
-    raise AssertionError(f"{MOST_CONNECTIONS} connections did not reach {workers} workers {each} times each")
+    with ExitStack() as on_failure:
+        for _ in range(MOST_CONNECTIONS):
+            connection = http.client.HTTPConnection("127.0.0.1", node.port, timeout=60)
+            on_failure.callback(connection.close)
+            connection.request("GET", "/")  # A response proves that a worker has accepted the connection.
+            connection.getresponse().read()
+            pid = _holder(node, connection)
+            if pid is not None and len(held[pid]) < each:
+                held[pid].append(connection)
+            else:
+                connection.close()
+            if len(held) == workers and all(len(some) == each for some in held.values()):
+                on_failure.pop_all()
+                return [connection for some in held.values() for connection in some]
+        raise AssertionError(f"{MOST_CONNECTIONS} connections did not reach {workers} workers {each} times each")
 
 
-def _holder(node: RunningNode, connection: http.client.HTTPConnection) -> int:
-    """Pid of the node's process at the other end."""
+def _holder(node: RunningNode, connection: http.client.HTTPConnection) -> int | None:
+    """Return the PID of the worker at the other end, or None if the kernel did not list the connection.
+
+    /proc/net/tcp is not a snapshot. It can repeat or omit a row while other connections open and close.
+    """
     ends = [f"0100007F:{port:04X}" for port in (node.port, connection.sock.getsockname()[1])]
     rows = map(str.split, Path("/proc/net/tcp").read_text().splitlines())
-    [inode] = [row[9] for row in rows if row[1:4] == [*ends, ESTABLISHED]]  # an earlier one of the port may yet wait
+    sockets = {f"socket:[{row[9]}]" for row in rows if row[1:4] == [*ends, ESTABLISHED]}
     for pid in Path(f"/proc/{node.pid}/task/{node.pid}/children").read_text().split():
-        if f"socket:[{inode}]" in map(_open_file, Path(f"/proc/{pid}/fd").iterdir()):
+        if sockets.intersection(map(_open_file, Path(f"/proc/{pid}/fd").iterdir())):
             return int(pid)
-    raise AssertionError(f"no process of the node holds {ends}")
+    return None
 
 
 def _open_file(descriptor: Path) -> str:
