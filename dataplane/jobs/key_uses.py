@@ -53,6 +53,6 @@ class KeyUses:
         metrics.SERVER_KEY_USES.set(uses)
         if uses >= WARN_FROM:
             logger.warning(
-                "Server key is close to its usage limit: rotate it (docs/operate/configure.md, Encryption key)",
+                "Server key is close to its usage limit: rotate it (docs/deploy/configure.md, Encryption key)",
                 extra={"key_id": self._key_id, "uses": uses, "bound": MOST_USES},
             )

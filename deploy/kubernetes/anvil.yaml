@@ -7,7 +7,7 @@
 #     kubectl apply -f anvil.yaml
 #
 # Keep a copy of the secret: without its ANVIL_SECRET_ENCRYPTION_KEY no object can be decrypted. The first tenant
-# and app are made by commands (docs/operate/cluster.md):  kubectl exec anvil-0 -- anvil admin tenants create --name acme
+# and app are made by commands (docs/deploy/cluster.md):  kubectl exec anvil-0 -- anvil admin tenants create --name acme
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -121,4 +121,4 @@ groups:
         expr: max(anvil_journal_held_seconds) > 300
         annotations:
           summary: "A transaction in the regional database has been open for five minutes: notifications, watches and usage wait for it."
-          runbook: docs/operate/postgresql.md#long-transactions
+          runbook: docs/deploy/postgresql.md#long-transactions

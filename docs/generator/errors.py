@@ -14,21 +14,21 @@ from docs.generator.markdown import code, page, table
 from s3gateway.http.errors import ERRORS
 
 ADVICE: Final[Mapping[str, str]] = {
-    "AccessDenied": "[`anvil policy explain`](../concepts/access.md#why-was-a-request-refused) shows the missing "
+    "AccessDenied": "[`anvil policy explain`](../security/access.md#why-was-a-request-refused) shows the missing "
     "permission. `Request has expired`: the presigned URL is too old",
     "AccessForbidden": "CORS error in a browser: the bucket's "
-    "[CORS rules](../start/clients.md#uploads-from-a-browser-cors-and-post-forms)",
+    "[CORS rules](../use/clients.md#uploads-from-a-browser-cors-and-post-forms)",
     "AuthorizationHeaderMalformed": "the client's region: the message has the right one",
     "InsufficientStorage": "[disk full, or space not freed](../operate/drives.md#disk-full)",
     "InternalError": "a bug: the log has the traceback",
-    "InvalidObjectState": "[restore the object](../operate/storage-classes.md#restores) first",
-    "PermanentRedirect": "the bucket is in [another region](../operate/regions.md)",
+    "InvalidObjectState": "[restore the object](../use/storage-classes.md#restores) first",
+    "PermanentRedirect": "the bucket is in [another region](../deploy/regions.md)",
     "QuotaExceeded": "the [quota](../operate/quotas.md) of the bucket or tenant",
     "RequestTimeTooSkewed": "clock skew: the client's clock is more than 15 minutes off",
     "RequestTimeout": "the client or its network: it sent nothing, or too slowly",
     "ServiceUnavailable": "missing stores, shards or database: see the message, and `reason` in the log; else an "
     "encryption key that `ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS` no longer lists",
-    "SignatureDoesNotMatch": "the secret key; a [proxy](../operate/reverse-proxy.md) that changes the path, `Host` "
+    "SignatureDoesNotMatch": "the secret key; a [proxy](../deploy/reverse-proxy.md) that changes the path, `Host` "
     "or header names",
     "SlowDown": "overload or a rate limit: [which limit](../operate/limits.md#what-to-watch)",
 }
@@ -108,10 +108,10 @@ def errors_page() -> str:
         "more precise message, and always a request id.",
         table(("code", "status", "usual message"), s3_rows),
         "## Malformed requests",
-        "They are refused and change nothing. [What else protects a node](../concepts/hostile-input.md).",
+        "They are refused and change nothing. [What else protects a node](../security/hostile-input.md).",
         table(("request", "answer"), MALFORMED),
         "## Native API and REST",
         "The same situation as a gRPC status and as the status of an `application/problem+json` document, whose "
         "`detail` is a sentence that says what was wrong, with which value, and what to do.",
-        table(("error", "gRPC", "REST", "[Python client](../start/python-client.md)"), domain_rows),
+        table(("error", "gRPC", "REST", "[Python client](../use/python-client.md)"), domain_rows),
     )

@@ -10,7 +10,7 @@ def exemptions_page() -> str:
     return page(
         "Exemptions from the rules of access",
         "Every way to an object obeys the same rules, whether it is an S3 request, a native call or "
-        "[background work](../concepts/background-work.md#work-on-somebodys-behalf). This table lists all exceptions.",
+        "[background work](../design/background-work.md#work-on-somebodys-behalf). This table lists all exceptions.",
         table(
             ("work", "is exempt from", "reason"),
             [(row.work, ", ".join(row.rules), row.reason) for row in EXEMPTIONS],

@@ -34,7 +34,7 @@ FIELDS: Final = (
 def filters_page() -> str:
     return page(
         "Search filters",
-        "For [searches of objects](../operate/search.md) and [of vectors](../operate/vectors.md): "
+        "For [searches of objects](../extensions/search.md) and [of vectors](../extensions/vectors.md): "
         '`{"team": "blue", "size": {"$gt": 1024}}`',
         table(("operator", "holds where the value"), [(code(operator), MEANINGS[operator]) for operator in Operator]),
         f"All members of an object must hold; `$and` and `$or` take lists of filters, {MAX_DEPTH} levels deep. Up to "

@@ -37,7 +37,7 @@ def formats_page() -> str:
         "folders, or with another `store.json`, is an unmounted or swapped drive: nothing is written to it.",
         "## The node's state in its stores",
         f"Version {record.FORMAT}. A node refuses to start on a record of a later version. "
-        "[Durability](../concepts/durability.md#mirrors-of-the-embedded-database) explains how these files are used.",
+        "[Durability](../design/durability.md#mirrors-of-the-embedded-database) explains how these files are used.",
         table(("path", "content"), _node_state()),
         "## Files of a backup",
         f"Version {manifest.FORMAT} of what [`anvil backup`](../operate/back-up.md) writes.",

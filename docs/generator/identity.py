@@ -33,12 +33,12 @@ def identity_page() -> str:
     return page(
         "IAM and STS",
         f"{len(iam)} operations of IAM and {len(sts)} of STS are served, on the port of S3. Others answer 400 "
-        f"`InvalidAction`. [What they mean here](../concepts/identity.md).",
+        f"`InvalidAction`. [What they mean here](../security/identity.md).",
         table(("IAM", "right", "on"), iam),
         table(("STS", "right"), sorted(sts)),
         "Of AWS's own managed policies these are known: " + ", ".join(map(code, AWS_POLICIES)) + ".",
         "## Grants",
-        "Actions of [grants](../concepts/access.md#grants); `bucket:*`, `object:*` and `relation:*` are all of a kind, "
+        "Actions of [grants](../security/access.md#grants); `bucket:*`, `object:*` and `relation:*` are all of a kind, "
         "`*` is everything. [Which operation needs which](s3-compatibility.md).",
         table(("action", "allows to"), [(code(action), meaning) for action, meaning in MEANINGS.items()]),
         "## Condition keys",
@@ -47,5 +47,5 @@ def identity_page() -> str:
         "These keys describe things that do not exist here. They are accepted, and no request has them: "
         + ", ".join(map(code, ABSENT_KEYS))
         + ". The same holds for the keys of other AWS services, such as `kms:ViaService`.",
-        "A policy with [any other key](../concepts/access.md#conditions) is refused.",
+        "A policy with [any other key](../security/access.md#conditions) is refused.",
     )

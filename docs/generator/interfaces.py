@@ -48,7 +48,7 @@ THINGS: Final = (
     ),
     Thing("Search", "in the object browser", ("search",), ("search",)),
     Thing("Text indexes", ("indexes",), ("index",), _BY_S3),
-    Thing("Changes as they happen", "a program's business: [watches](../operate/watches.md)", ("watch",), _BY_S3),
+    Thing("Changes as they happen", "a program's business: [watches](../extensions/watches.md)", ("watch",), _BY_S3),
     Thing("PersonalDB: shared SQLite files", ("personaldbgrouprow",), ("personaldb",), ("personaldb",)),
     Thing("Buckets, quotas", ("bucket",), ("buckets",), ("buckets",)),
     Thing("Tenants, quotas, rates", ("tenant",), ("tenants",), ("tenants",)),

@@ -31,7 +31,7 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
     ),
     TaskKind.DELETE_BUCKET: ("a bucket was deleted", "aborts its multipart uploads"),
     TaskKind.NOTIFY_WEBHOOK: (
-        "[event notifications](../operate/notifications.md)",
+        "[event notifications](../use/notifications.md)",
         "posts up to 100 events to a webhook",
     ),
     TaskKind.REPAIR_BLOB: (
@@ -39,7 +39,7 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
         "rebuilds missing and corrupt shards",
     ),
     TaskKind.REPLICATE_OBJECT: (
-        "[replication](../operate/replication.md)",
+        "[replication](../use/replication.md)",
         "copies the new and changed versions of a key",
     ),
     TaskKind.REPLICATE_BUCKET: (
@@ -47,7 +47,7 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
         "enqueues the tasks for existing objects that are pending or have failed",
     ),
     TaskKind.EMBED_DOCUMENTS: (
-        "a [text index](../operate/search.md#words), with `EMBEDDINGS_URL` or `EMBEDDINGS_FOLDER`",
+        "a [text index](../extensions/search.md#words), with `EMBEDDINGS_URL` or `EMBEDDINGS_FOLDER`",
         "gets vectors of up to 256 documents",
     ),
 }
@@ -60,24 +60,24 @@ LEASES: Final = (
     ((USAGE,), "adds up the usage of buckets"),
     (("forget-uploads",), "forgets completed uploads (`COMPLETED_UPLOAD_SECONDS`)"),
     (("abandoned-uploads",), "aborts uploads (`ABANDONED_UPLOAD_SECONDS`)"),
-    ((LIFECYCLE,), "[lifecycle rules](../operate/versioning.md#expire-objects-and-old-versions), each hour"),
+    ((LIFECYCLE,), "[lifecycle rules](../use/versioning.md#expire-objects-and-old-versions), each hour"),
     (
         (NOTIFICATIONS, "access-logs", REPLICATION),
-        "[event notifications](../operate/notifications.md), [access logs](../operate/access-logs.md), "
-        "[replication](../operate/replication.md)",
+        "[event notifications](../use/notifications.md), [access logs](../use/access-logs.md), "
+        "[replication](../use/replication.md)",
     ),
     (("scrub/N", "orphans/N", LOSSES), "[scan the stores](../operate/repair.md) for bit rot, orphans, missing shards"),
     ((MOVES, REBALANCE), "move shards off stores that are being removed, and onto new ones"),
     (
         (TEXT_INDEXES, VECTORS),
-        "[text indexes](../operate/search.md#words); graphs of large [vector indexes](../operate/vectors.md)",
+        "[text indexes](../extensions/search.md#words); graphs of large [vector indexes](../extensions/vectors.md)",
     ),
     ((INDEXER,), "builds text indexes; its holder also keeps `text-indexes`, so that older versions do not index"),
-    (("personaldb-projections",), "[projections](../operate/personaldb.md) of shared files"),
+    (("personaldb-projections",), "[projections](../extensions/personaldb.md) of shared files"),
     ((SERVER_KEY,), "warns long before the server key was used too often"),
     (
         (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY),
-        "figures for the [status](../operate/cluster.md#status), which nobody holds",
+        "figures for the [status](../deploy/cluster.md#status), which nobody holds",
     ),
 )
 
@@ -85,7 +85,7 @@ LEASES: Final = (
 def jobs_page() -> str:
     return page(
         "Tasks and leases",
-        "[How they work](../concepts/background-work.md).",
+        "[How they work](../design/background-work.md).",
         table(("task", "created by", "does"), [(code(kind), *TASKS[kind]) for kind in TaskKind]),
         table(("lease", "for"), [(", ".join(map(code, names)), meaning) for names, meaning in LEASES]),
     )

@@ -111,7 +111,7 @@ def _s3() -> Rows:
             "InvalidTag",
         ),
         (
-            "an archive to [unpack](../start/clients.md#many-small-files-in-one-archive)",
+            "an archive to [unpack](../use/clients.md#many-small-files-in-one-archive)",
             f"{_size(S3.max_put_bytes)}, packed and unpacked; {MAX_ENTRIES:,} entries",
             "EntityTooLarge; InvalidRequest",
         ),
@@ -186,7 +186,7 @@ def _connections() -> Rows:
         ("connections waiting to be accepted", f"{BACKLOG:,}", "the kernel refuses"),
         ("S3 requests in progress", f"{_option('MAX_REQUESTS')}; of one tenant seven eighths", "503 SlowDown"),
         (
-            "open [watches](../operate/watches.md)",
+            "open [watches](../extensions/watches.md)",
             f"{_option('MAX_WATCHES')}; of one tenant {1 / TENANT_SHARE:.0%}",
             "503 SlowDown",
         ),
@@ -249,11 +249,11 @@ def _inside() -> Rows:
             "the drive counts as failed",
         ),
         ("log lines waiting to be written", f"{QUEUE_LIMIT_LINES:,}", "dropped and counted"),
-        ("[webhooks](../operate/notifications.md) of a tenant", str(WEBHOOKS_PER_TENANT_LIMIT), "refused"),
-        ("[remote endpoints](../operate/replication.md) of a tenant", str(REMOTES_PER_TENANT_LIMIT), "refused"),
+        ("[webhooks](../use/notifications.md) of a tenant", str(WEBHOOKS_PER_TENANT_LIMIT), "refused"),
+        ("[remote endpoints](../use/replication.md) of a tenant", str(REMOTES_PER_TENANT_LIMIT), "refused"),
         ("messages kept for a webhook", f"{UNSENT_LIMIT:,}", "later events are dropped and counted"),
         (
-            "a file whose text is [searched](../operate/search.md#files)",
+            "a file whose text is [searched](../extensions/search.md#files)",
             f"{_size(MAX_FILE_BYTES)}; unpacked, {_size(MAX_UNPACKED_BYTES)} in {MAX_MEMBERS:,} parts",
             "a text file or mailbox is indexed up to the limit and listed as `incomplete`; others are `too-large`",
         ),

@@ -35,7 +35,7 @@ DIFFERENCES = (
     (
         "GetObject from `GLACIER` or `DEEP_ARCHIVE` without a restore",
         "403 `InvalidObjectState`",
-        "200, since [classes are labels](../operate/storage-classes.md); `ARCHIVES_NEED_RESTORE=true` answers as AWS",
+        "200, since [classes are labels](../use/storage-classes.md); `ARCHIVES_NEED_RESTORE=true` answers as AWS",
     ),
     (
         "a `+` in `x-amz-copy-source` or `x-amz-rename-source`",

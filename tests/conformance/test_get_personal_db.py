@@ -69,8 +69,8 @@ def test_a_changed_byte_is_named(s3_node: S3Node, bucket: str, tmp_path: Path) -
 
 @pytest.mark.slow
 def test_the_page_on_three_devices(s3_node: S3Node, bucket: str, tmp_path: Path) -> None:
-    """What docs/operate/personaldb.md tells people to type."""
-    page = (ROOT / "docs" / "operate" / "personaldb.md").read_text()
+    """What docs/extensions/personaldb.md tells people to type."""
+    page = (ROOT / "docs" / "extensions" / "personaldb.md").read_text()
     [program], [commands] = (re.findall(rf"^```{kind}\n(.*?)^```", page, re.S | re.M) for kind in ("python", "sh"))
     (tmp_path / "notes.py").write_text(program)
     environment = Device(tmp_path / "desk", s3_node.main).environment

@@ -10,7 +10,7 @@ from pathlib import Path
 from tests.support.node_process import ROOT
 from tests.support.programs.clients import Clients
 
-PAGE = ROOT / "docs" / "start" / "rest.md"
+PAGE = ROOT / "docs" / "use" / "rest.md"
 
 
 def test_every_line_does_what_it_says(clients: Clients, tmp_path: Path) -> None:

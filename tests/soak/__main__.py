@@ -3,7 +3,7 @@
 Graces and intervals are short, so that what takes a day or a week otherwise comes round many times. Ends with status 0
 where no answer was wrong, nothing was left behind, and everything that was watched levelled out.
 
-    python -m tests.soak --minutes 30 --output docs/soak
+    python -m tests.soak --minutes 30 --output .cache/soak
     python -m tests.soak --judge .cache/soak/samples.jsonl            (judges and draws an earlier run again)
 """
 

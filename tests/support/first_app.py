@@ -1,4 +1,4 @@
-"""The first tenant and app of a node on given databases, by the commands of docs/operate/configure.md."""
+"""The first tenant and app of a node on given databases, by the commands of docs/deploy/configure.md."""
 
 from __future__ import annotations
 

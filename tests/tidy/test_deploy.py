@@ -47,7 +47,8 @@ OF_OTHER_PROGRAMS = re.compile(
     r"|ANVIL_FAILPOINTS|CLIENT_TREES|MINIO_\w+|RESTIC_\w+|POSTGRES_\w+|OTEL_\w+"
 )
 PROTOCOL_CODES = {code.name for code in (*grpc.StatusCode, *ErrorCodes, *Permission)} | set(STORAGE_CLASSES)
-PROSE = ("README.md", "SECURITY.md", "CONTRIBUTING.md", "docs/start", "docs/concepts", "docs/operate", "docs/develop")
+SECTIONS = ("start", "use", "extensions", "deploy", "operate", "security", "design", "develop")
+PROSE = ("README.md", "SECURITY.md", "CONTRIBUTING.md", *(f"docs/{section}" for section in SECTIONS))
 
 
 def prose() -> Iterator[Path]:

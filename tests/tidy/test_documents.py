@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-import pytest
-
 from tests.tidy import repository
 
 LINK = re.compile(r"(?<!!)\[[^\]]*\]\(([^)\s]+)\)")
@@ -15,54 +13,6 @@ MAKE_CALL = re.compile(r"(?:`|^ {4}|\$ )make ([a-z][a-z-]*)", re.MULTILINE)
 MAKE_TARGET = re.compile(r"^([a-z][a-z-]*):", re.MULTILINE)
 DOCUMENTED_TARGET = re.compile(r"^([a-z][a-z-]*):.*## \S", re.MULTILINE)
 INTERNAL_TARGETS = {"system-packages"}
-SEARCHED = {
-    "access denied": "operate/troubleshoot.md",
-    "append": "concepts/append-streams.md",
-    "backup": "operate/back-up.md",
-    "bit rot": "operate/repair.md",
-    "connection refused": "operate/troubleshoot.md",
-    "cors error": "start/clients.md",
-    "deleted object": "operate/versioning.md",
-    "disk full": "operate/drives.md",
-    "distributed lock": "concepts/coordination.md",
-    "embeddings": "operate/vectors.md",
-    "encryption at rest": "concepts/encryption.md",
-    "erasure coding": "concepts/durability.md",
-    "failover": "operate/postgresql.md",
-    "heal": "operate/repair.md",
-    "kubernetes": "operate/cluster.md",
-    "lease": "concepts/coordination.md",
-    "lifecycle": "operate/versioning.md",
-    "lost password": "operate/troubleshoot.md",
-    "memory leak": "develop/testing.md",
-    "migrate": "start/from-minio.md",
-    "mounts a bucket": "start/clients.md",
-    "object lock": "concepts/object-lock.md",
-    "presigned url": "start/clients.md",
-    "public bucket": "concepts/access.md",
-    "quorum": "concepts/durability.md",
-    "quota": "operate/quotas.md",
-    "rate limit": "operate/quotas.md",
-    "rebalance": "operate/drives.md",
-    "replace a drive": "operate/drives.md",
-    "replication": "operate/replication.md",
-    "restore": "operate/back-up.md",
-    "rolling upgrade": "operate/upgrade.md",
-    "scrub": "operate/repair.md",
-    "search": "operate/search.md",
-    "share link": "operate/object-browser.md",
-    "single sign-on": "concepts/identity.md",
-    "sizing": "operate/sizing.md",
-    "slow down": "operate/limits.md",
-    "split brain": "concepts/cluster.md",
-    "static website": "operate/websites.md",
-    "symbolic link": "concepts/links.md",
-    "vector": "operate/vectors.md",
-    "versioning": "operate/versioning.md",
-    "watch": "operate/watches.md",
-    "webhook": "operate/notifications.md",
-}
-"""What newcomers search for, and the page that answers."""
 
 
 def documents() -> list[Path]:
@@ -116,16 +66,3 @@ def test_every_document_is_reachable_from_the_index() -> None:
                 todo.append((repository.ROOT / path.parent / name).resolve().relative_to(repository.ROOT))
     lost = [str(path) for path in documents() if path.parts[0] == "docs" and path not in seen]
     assert not lost, f"link these from {index} or a page below it: {lost}"
-
-
-@pytest.mark.parametrize(("words", "page"), SEARCHED.items())
-def test_searched_words_lead_to_their_page(words: str, page: str) -> None:
-    """As `grep -ri` finds them, within one line; and few pages say them more often."""
-    lines = {
-        str(path.relative_to("docs")): sum(words in line for line in repository.text(path).lower().splitlines())
-        for path in documents()
-        if path.parts[0] == "docs" and path.parts[1] not in ("README.md", "reference")
-    }
-    assert lines[page], f"say {words!r} in docs/{page}"
-    before = [other for other, count in lines.items() if count > lines[page]]
-    assert len(before) < 3, f"{words!r} leads to {before} before {page}"

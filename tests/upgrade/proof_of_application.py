@@ -46,7 +46,7 @@ OPTIONS = {
     "LOG_LEVEL": "warning",
     "DELETE_GRACE_SECONDS": "1",
     "REPAIR_GRACE_SECONDS": "30",
-    # What docs/operate/reverse-proxy.md says for this Caddyfile.
+    # What docs/deploy/reverse-proxy.md says for this Caddyfile.
     "DRAIN_NOTICE_SECONDS": "5",
 }
 

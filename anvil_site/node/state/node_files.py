@@ -65,7 +65,7 @@ def repair_files(layout: Layout, copies: Files, options: Options) -> None:
             raise StorageError(
                 f"The server key in {layout.secret_encryption_key} differs from its copy on the other stores, with "
                 "which the data is encrypted. Move the file away: the node then restores it. To change the key, "
-                "follow docs/operate/configure.md."
+                "follow docs/deploy/configure.md."
             )
     if lost:
         install_files(layout, {name: copies[name] for name in lost})

@@ -2,7 +2,7 @@
 image: anvil
 imagePullPolicy: IfNotPresent
 
-# Nodes. One of three may fail, two of six (docs/concepts/durability.md).
+# Nodes. One of three may fail, two of six (docs/design/durability.md).
 replicas: 3
 # Disks of a node; each is a store.
 disks: 1

@@ -15,7 +15,7 @@ from anvil.client import AsyncClient, Client, LeaseHeld, LeaseLost, StreamSealed
 from tests.integration.node.conftest import Node
 from tests.support.node_process import ROOT
 
-PAGES = [ROOT / "docs/concepts" / name for name in ("coordination.md", "append-streams.md", "links.md")]
+PAGES = [ROOT / "docs/extensions" / name for name in ("coordination.md", "append-streams.md", "links.md")]
 WRITERS, CHANGES = 6, 5
 
 

@@ -29,7 +29,7 @@ from tests.integration.node.conftest import Node
 from tests.support.node_process import ROOT
 from tests.support.waiting import wait_until
 
-PAGE = ROOT / "docs/start/python-client.md"
+PAGE = ROOT / "docs/use/python-client.md"
 LARGE = os.urandom(5_000_000)
 
 

@@ -160,7 +160,7 @@ def test_objects_and_folders_inherit_only_in_buckets_that_are_switched_on(photos
 def test_the_manual_works_in_the_order_of_its_examples(
     photos: Bucket, tenant: Tenant, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    page = (Path(__file__).parents[4] / "docs/concepts/relations.md").read_text()
+    page = (Path(__file__).parents[4] / "docs/extensions/relations.md").read_text()
     monkeypatch.chdir(tmp_path)
     Path("schema.zed").write_text(page.partition("<<'END'\n")[2].partition("    END\n")[0])
     commands = re.findall(r"^    anvil (?:admin )?(.*)$", page, re.MULTILINE)
