@@ -99,7 +99,7 @@ cluster: $(SERVE_STAMP) ## Start three nodes with one database on this machine, 
 # --- Checking -----------------------------------------------------------------------------------------------------
 
 .PHONY: check
-check: $(DEV_STAMP) ## Style, types, import rules, migrations, system checks, tidy tests
+check: $(DEV_STAMP) ## Style, types, import rules, migrations, system checks, the manual, tidy tests
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy $(PACKAGES) client/anvil docs/generator tests/performance/bench
@@ -107,6 +107,7 @@ check: $(DEV_STAMP) ## Style, types, import rules, migrations, system checks, ti
 	cd client && ../$(BIN)/lint-imports --no-cache
 	$(BIN)/python -W ignore::RuntimeWarning manage.py makemigrations --check --dry-run
 	$(BIN)/python manage.py check
+	$(BIN)/mkdocs build --strict
 	$(BIN)/pytest -q tests/tidy
 
 .PHONY: format
@@ -338,6 +339,14 @@ try-image: $(DEV_STAMP) ## Run the Dockerfile's steps in chroots and use its nod
 .PHONY: docs
 docs: $(DEV_STAMP) ## Write the reference pages anew from the tables in the code
 	PYTHONPATH=client $(BIN)/python -m docs.generator
+
+.PHONY: manual
+manual: $(DEV_STAMP) ## Serve the manual, with navigation and search, at http://127.0.0.1:8000
+	$(BIN)/mkdocs serve $(ARGS)
+
+.PHONY: screenshots
+screenshots: $(DEV_STAMP) system-packages ## Retake the console screenshots in docs/images with Chromium
+	$(BIN)/pytest -q tests/browser/screenshots.py
 
 .PHONY: openapi
 openapi: $(DEV_STAMP) ## Write docs/reference/openapi.yaml anew from the REST views

@@ -73,7 +73,7 @@ def commands_page() -> str:
             blocks.append(table(("argument", "meaning"), rows))
     return page(
         "Commands",
-        "[Commands for users](../use/clients.md#anvil-itself) come first; the others exist in both spellings. Data "
+        "[Commands for users](../use/anvil-command.md) come first; the others exist in both spellings. Data "
         "goes to standard output, errors to standard error. Exit code 0: done; 1: refused or failed; 2: the command "
         "line is wrong. The others find the database through `STORAGE_PATH` (a running node's, else they start the "
         "embedded one for as long as they run) or the database URLs; only "

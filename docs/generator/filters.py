@@ -41,7 +41,7 @@ def filters_page() -> str:
         f"{MAX_CONDITIONS} conditions are compared. `--where` of `anvil search` takes `=`, `!=`, `<`, `<=`, `>`, "
         "`>=` and `^=` (begins with).",
         "## Fields of objects",
-        table(("field", ""), FIELDS),
+        table(("field", "meaning"), FIELDS),
         "A date without a time stands for the whole day with every operator: `modified<=2026-01-31` includes that day. "
         "For `modified`, days are in UTC, and `2026-01` and `2026` stand for a month and a year. A timestamp in a tag "
         "or in metadata belongs to the day with which it begins, whatever its time zone.",

@@ -25,14 +25,14 @@ def formats_page() -> str:
         f"An object of more than {ObjectSettings().inline_bytes // 1024} KiB (`INLINE_OBJECT_BYTES`) is a **blob**. "
         f"It is cut into segments of {WriteSettings().segment_bytes >> 20} MiB (`SEGMENT_BYTES`); the last one may "
         "be shorter, an empty body has none.",
-        table(("step", ""), _steps()),
+        table(("step", "description"), _steps()),
         "## Shard file",
         f"Version {frames.VERSION}. Shard *i* of a blob has fragment *i* of every segment: a header, and for each "
         "segment a frame.",
         table(("offset", "bytes", "header"), _header()),
-        table(("frame", ""), _frame()),
+        table(("property of a frame", "description"), _frame()),
         "## Paths in a store",
-        table(("path", ""), _paths()),
+        table(("path", "contents"), _paths()),
         "Blob ids are version 7 UUIDs; the levels below `shards` are part of their timestamp. A path without these "
         "folders, or with another `store.json`, is an unmounted or swapped drive: nothing is written to it.",
         "## The node's state in its stores",
@@ -41,7 +41,7 @@ def formats_page() -> str:
         table(("path", "content"), _node_state()),
         "## Files of a backup",
         f"Version {manifest.FORMAT} of what [`anvil backup`](../operate/back-up.md) writes.",
-        table(("file", ""), _backup()),
+        table(("file", "contents"), _backup()),
         "The manifest has the `instant` of the state by the regional database's clock, the `migrations` of the "
         "databases (a backup is restored by the same or a later version), `keys` with a text that each needed "
         "server key has encrypted, the last numbers of `sequences`, and `unreadable` blobs, which had lost too "
@@ -51,7 +51,7 @@ def formats_page() -> str:
         f"shard files in `{SHARDS_DIRECTORY}/{snapshot_ids.LEAF}`, whose segments are not encrypted again. Their blob "
         f"ids are version 8 UUIDs, `{snapshot_ids.MARKER}-TTTT-8TTT-8TTT-RRRRRRPPPPPP`: T is the Unix time in seconds, "
         "R is random, and P is the number of the piece.",
-        table(("piece", ""), _snapshot()),
+        table(("piece", "contents"), _snapshot()),
     )
 
 

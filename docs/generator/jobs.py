@@ -77,7 +77,7 @@ LEASES: Final = (
     ((SERVER_KEY,), "warns long before the server key was used too often"),
     (
         (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY),
-        "figures for the [status](../deploy/cluster.md#status), which nobody holds",
+        "figures for the [status](../operate/nodes.md#status), which nobody holds",
     ),
 )
 

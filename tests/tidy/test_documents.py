@@ -1,4 +1,4 @@
-"""Documents point at things that exist."""
+"""Documents point at things that exist, and their tables have column headings."""
 
 from __future__ import annotations
 
@@ -7,11 +7,12 @@ from pathlib import Path
 
 from tests.tidy import repository
 
-LINK = re.compile(r"(?<!!)\[[^\]]*\]\(([^)\s]+)\)")
+LINK = re.compile(r"\[[^\]]*\]\(([^)\s]+)\)")
 HEADING = re.compile(r"^#{1,6} +(.*?) *$", re.MULTILINE)
 MAKE_CALL = re.compile(r"(?:`|^ {4}|\$ )make ([a-z][a-z-]*)", re.MULTILINE)
 MAKE_TARGET = re.compile(r"^([a-z][a-z-]*):", re.MULTILINE)
 DOCUMENTED_TARGET = re.compile(r"^([a-z][a-z-]*):.*## \S", re.MULTILINE)
+TABLE_HEADER = re.compile(r"^ *(\|.*\|)\n *\|[-:| ]+\|$", re.MULTILINE)
 INTERNAL_TARGETS = {"system-packages"}
 
 
@@ -66,3 +67,13 @@ def test_every_document_is_reachable_from_the_index() -> None:
                 todo.append((repository.ROOT / path.parent / name).resolve().relative_to(repository.ROOT))
     lost = [str(path) for path in documents() if path.parts[0] == "docs" and path not in seen]
     assert not lost, f"link these from {index} or a page below it: {lost}"
+
+
+def test_every_table_column_has_a_heading() -> None:
+    unnamed = [
+        f"{path}: {header}"
+        for path in documents()
+        for header in TABLE_HEADER.findall(repository.text(path))
+        if re.search(r"\| *\|", header)
+    ]
+    assert not unnamed, "\n".join(unnamed)

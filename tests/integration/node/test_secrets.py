@@ -330,7 +330,7 @@ def test_a_node_keeps_its_secrets(stage: Stage) -> None:
     assert any("worker" in line for line in processes.lines)
     stage.ledger.hear("a command line", "\n".join(processes.lines))
     assert stage.ledger.leaks() == set()
-    # Rows in the clear by intent: SECURITY.md says so.
+    # Rows in the clear by intent: docs/security/threat-model.md says so.
     kept = {"metadata", "session cookie", "REST token"}
     stage.ledger.secrets = {name: value for name, value in stage.ledger.secrets.items() if name not in kept}
     stage.search_files_and_rows()

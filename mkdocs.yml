@@ -1,0 +1,133 @@
+# `make manual` serves the manual, and `make check` builds it in strict mode, where every warning is an error.
+site_name: Anvil
+site_dir: build/manual
+exclude_docs: /generator/
+hooks: [docs/generator/site_hooks.py]
+# The hook adds these pages for linked files outside docs/.
+not_in_nav: /repository/
+
+theme:
+  name: material
+  font: false
+  icon:
+    logo: material/anvil
+  features: [content.code.copy, navigation.footer, navigation.indexes, navigation.tabs, search.highlight]
+extra_css: [site.css]
+plugins: [search]
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+markdown_extensions:
+  - toc:
+      permalink: true
+      # Use the same anchors as GitHub.
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
+  - pymdownx.highlight
+  - pymdownx.superfences:
+      custom_fences:
+        - name: mermaid
+          class: mermaid
+          format: !!python/name:pymdownx.superfences.fence_code_format
+
+nav:
+  - Home: README.md
+  - Get started:
+      - start/introduction.md
+      - start/quickstart.md
+      - start/install.md
+      - start/console.md
+      - start/from-minio.md
+  - Use:
+      - use/clients.md
+      - use/anvil-command.md
+      - use/python-client.md
+      - use/rest.md
+      - use/object-browser.md
+      - use/bucket-settings.md
+      - use/versioning.md
+      - use/object-lock.md
+      - use/replication.md
+      - use/notifications.md
+      - use/access-logs.md
+      - use/websites.md
+      - use/storage-classes.md
+      - use/select.md
+      - use/rename.md
+  - Extensions:
+      - extensions/search.md
+      - extensions/vectors.md
+      - extensions/watches.md
+      - extensions/relations.md
+      - extensions/personaldb.md
+      - extensions/personaldb-merges.md
+      - extensions/personaldb-migrations.md
+      - extensions/native-api.md
+      - extensions/coordination.md
+      - extensions/append-streams.md
+      - extensions/links.md
+  - Deploy:
+      - deploy/sizing.md
+      - deploy/configure.md
+      - deploy/run.md
+      - deploy/cluster.md
+      - deploy/kubernetes.md
+      - deploy/postgresql.md
+      - deploy/reverse-proxy.md
+      - deploy/regions.md
+  - Operate:
+      - operate/monitor.md
+      - operate/drives.md
+      - operate/nodes.md
+      - operate/repair.md
+      - operate/quotas.md
+      - operate/limits.md
+      - operate/back-up.md
+      - operate/recover.md
+      - operate/upgrade.md
+      - operate/troubleshoot.md
+  - Security:
+      - security/access.md
+      - security/identity.md
+      - security/encryption.md
+      - security/threat-model.md
+      - security/hostile-input.md
+  - Design:
+      - design/architecture.md
+      - design/request-paths.md
+      - design/durability.md
+      - design/cluster.md
+      - design/crash-recovery.md
+      - design/background-work.md
+      - Decisions:
+          - decisions/README.md
+          - decisions/backup-ownership.md
+          - decisions/database-mirrors.md
+          - decisions/metadata-snapshots.md
+          - decisions/one-write-path.md
+          - decisions/row-identity.md
+          - decisions/schema-changes.md
+          - decisions/text-passages.md
+  - Reference:
+      - reference/options.md
+      - reference/commands.md
+      - reference/s3-compatibility.md
+      - reference/iam.md
+      - reference/errors.md
+      - reference/limits.md
+      - reference/metrics.md
+      - reference/filters.md
+      - reference/interfaces.md
+      - reference/jobs.md
+      - reference/exemptions.md
+      - reference/formats.md
+      - reference/s3-tests.md
+      - reference/glossary.md
+      - benchmarks.md
+  - Develop:
+      - develop/layout.md
+      - develop/testing.md
+      - develop/adding-an-operation.md
