@@ -11,7 +11,7 @@ theme:
   font: false
   icon:
     logo: material/anvil
-  features: [content.code.copy, navigation.footer, navigation.indexes, navigation.tabs, search.highlight]
+  features: [content.code.copy, navigation.footer, navigation.tabs, search.highlight, toc.integrate]
 extra_css: [site.css]
 plugins: [search]
 
