@@ -169,6 +169,11 @@ endif
 test-long: $(DEV_STAMP) test-tools ## Run the long variants of slow tests, which CI leaves out
 	$(BIN)/pytest $(IN_PARALLEL) -m long --durations=20 $(ARGS)
 
+.PHONY: test-manual
+test-manual: $(DEV_STAMP) test-tools ## Run the commands of the start, deploy and operate pages as they are printed
+	$(BIN)/pytest tests/tidy/test_manual_commands.py tests/integration/manual tests/faults/test_restore.py \
+		tests/interop/test_from_minio.py::test_the_commands_of_the_page $(ARGS)
+
 .PHONY: interop
 interop: $(DEV_STAMP) $(SLOW_TEST_TOOLS) ## Move 1 GiB and 2,000 files with each S3 client
 	INTEROP_SIZE=large $(BIN)/pytest -q tests/interop $(ARGS)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import sqlite3
 import subprocess
 import sys
@@ -12,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from anvil.client import AnvilError, PersonalDB
+from tests.support.manual.blocks import code_blocks
 from tests.support.node_process import ROOT
 from tests.support.programs.personaldb import SCHEMA, Device
 from tests.support.s3_node import S3Node
@@ -70,8 +70,7 @@ def test_a_changed_byte_is_named(s3_node: S3Node, bucket: str, tmp_path: Path) -
 @pytest.mark.slow
 def test_the_page_on_three_devices(s3_node: S3Node, bucket: str, tmp_path: Path) -> None:
     """What docs/extensions/personaldb.md tells people to type."""
-    page = (ROOT / "docs" / "extensions" / "personaldb.md").read_text()
-    [program], [commands] = (re.findall(rf"^```{kind}\n(.*?)^```", page, re.S | re.M) for kind in ("python", "sh"))
+    [program], [commands] = (code_blocks("extensions/personaldb.md", kind) for kind in ("python", "sh"))
     (tmp_path / "notes.py").write_text(program)
     environment = Device(tmp_path / "desk", s3_node.main).environment
     anvil = (

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
-import subprocess
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -12,12 +10,13 @@ from typing import Any
 import psycopg
 import pytest
 
-from anvil_site.databases.postgres import EmbeddedPostgres, create_databases, find_binaries
+from anvil_site.databases.postgres import EmbeddedPostgres, create_databases
 from tests.integration.node.conftest import Node
 from tests.support.bucket_logs import flush, let_logs_in, lines_of, log_into
 from tests.support.first_app import TENANT, app_of, first_app
+from tests.support.manual.blocks import shell_block
+from tests.support.manual.machine import temporary_machine
 from tests.support.metadata import rows
-from tests.support.node_process import ROOT
 from tests.support.postgres import TEST_SETTINGS
 from tests.support.programs.webhook_receiver import Receiver, webhook_receiver
 from tests.support.s3_node import App, refusal
@@ -31,24 +30,10 @@ TRANSACTIONS = "DO $$ BEGIN FOR i IN 1..20000 LOOP PERFORM pg_current_xact_id();
 """That the old server did besides: the new one is far behind it."""
 
 
-def documented_commands() -> tuple[str, str]:
-    """To back up and to restore."""
-    page = (ROOT / "docs/operate/back-up.md").read_text()
-    section = page.partition("## With your own PostgreSQL")[2].partition("\n## ")[0]
-    back_up, restore = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
-    return back_up, restore
-
-
 def run(commands: str, environ: Mapping[str, str]) -> None:
-    path = f"{find_binaries()}:{os.environ['PATH']}"
-    done = subprocess.run(
-        ["bash", "-euc", commands],
-        env={**os.environ, "PATH": path, **environ},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert done.returncode == 0, done.stderr
+    with temporary_machine() as machine:
+        machine.environment |= environ
+        machine.run(commands)
 
 
 @pytest.fixture
@@ -91,7 +76,7 @@ def use(node: Node, app: App, receiver: Receiver) -> None:
 
 def test_everything_goes_on(environs: tuple[dict[str, str], dict[str, str]], tmp_path: Path) -> None:
     old_environ, new_environ = environs
-    back_up, restore = documented_commands()
+    back_up, restore = shell_block("operate/back-up.md", "pg_dump"), shell_block("operate/back-up.md", "pg_restore")
     backup = {"BACKUP": str(tmp_path / "backup")}
     with webhook_receiver() as receiver:
         old = Node(tmp_path / "old", old_environ)

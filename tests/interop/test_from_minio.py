@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import json
 import os
-import re
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -18,13 +17,12 @@ import pytest
 from anvil_site.importing.documents import content_md5
 from tests.interop.test_anvil_command import ANVIL
 from tests.support.bucket_policies import statement
-from tests.support.node_process import ROOT
+from tests.support.manual.blocks import shell_block
 from tests.support.programs.clients import ClientFailed, Clients
 from tests.support.programs.import_command import Importer, content, history, make_bucket, public_policy, upload
 from tests.support.programs.other_stores import OtherStore, minio_server
 from tests.support.s3_node import App, S3Node, refusal
 
-BLOCK = re.compile(r"```sh\n(.*?)```", re.DOTALL)
 MIB = 1 << 20
 COMPLIANCE = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Years": 7}}}
 MINIO_RULES = b"""<LifecycleConfiguration>
@@ -80,9 +78,8 @@ def test_the_commands_of_the_page(clients: Clients, minio: OtherStore, old: Any,
     old.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Suspended"})
     old.put_object(Bucket=bucket, Key="whole/", Body=b"")
 
-    blocks = BLOCK.findall((ROOT / "docs" / "start" / "from-minio.md").read_text())
     account = f"{minio.url} {minio.access_key} {minio.secret_key}"
-    commands = blocks[0].replace("http://minio.example.com:9000 minioadmin", account)
+    commands = shell_block("start/from-minio.md", "alias set", {"http://minio.example.com:9000 minioadmin": account})
     told = clients.shell(ANVIL + commands.replace("s3 minio:", f"s3 minio:{bucket}"))
     assert f"{bucket}: 9 copied, 0 were there, 0 failed\n" in told
     assert history(new, bucket) == history(old, bucket)
@@ -100,7 +97,7 @@ def test_the_commands_of_the_page(clients: Clients, minio: OtherStore, old: Any,
     reading = {"Effect": "Allow", "Action": ["s3:GetObject"], "Resource": [f"arn:aws:s3:::{bucket}/*"]}
     policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": ["admin:*"]}, reading]}
     (clients.home / "readers.json").write_text(json.dumps(policy))
-    made = clients.shell(next(block for block in blocks if "create-user" in block))
+    made = clients.shell(shell_block("start/from-minio.md", "create-user"))
     ada = s3_node.main.with_key(json.loads('{"AccessKey"' + made.partition('"AccessKey"')[2])["AccessKey"])
     assert len(content(ada.s3(), bucket, "one part")) == 7
     assert refusal(ada.client("iam").list_users)[0] == 403

@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import json
-import re
 import shutil
 from pathlib import Path
 
-from tests.support.node_process import ROOT
+from tests.support.manual.blocks import code_blocks
 from tests.support.programs.clients import Clients
-
-PAGE = ROOT / "docs" / "use" / "rest.md"
 
 
 def test_every_line_does_what_it_says(clients: Clients, tmp_path: Path) -> None:
-    (lines,) = re.findall(r"```sh\n(.*?)```", PAGE.read_text(), re.DOTALL)
+    (lines,) = code_blocks("use/rest.md", "sh")
     (tmp_path / "anvil-data").mkdir()
     shutil.copy(clients.credentials_file, tmp_path / "anvil-data")
     (tmp_path / "cat.jpg").write_bytes(b"a cat")

@@ -20,7 +20,7 @@ import psycopg
 from psycopg import sql
 
 from anvil_site.databases.database_urls import django_database
-from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres
+from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres, find_binaries
 from tests.support.node_process import give_database
 
 TEST_SETTINGS = {
@@ -83,6 +83,11 @@ class Cluster:
     def _run(self, statement: sql.Composed) -> None:
         with psycopg.connect(self.url(), autocommit=True) as connection:
             connection.execute(statement)
+
+
+def postgres_programs() -> Path:
+    """Return the directory of the `pg_dump` and `pg_restore` that match the server."""
+    return find_binaries()
 
 
 @functools.cache

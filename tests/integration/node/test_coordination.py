@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -13,9 +12,10 @@ import pytest
 
 from anvil.client import AsyncClient, Client, LeaseHeld, LeaseLost, StreamSealed
 from tests.integration.node.conftest import Node
+from tests.support.manual.blocks import code_blocks
 from tests.support.node_process import ROOT
 
-PAGES = [ROOT / "docs/extensions" / name for name in ("coordination.md", "append-streams.md", "links.md")]
+PAGES = [f"extensions/{name}" for name in ("coordination.md", "append-streams.md", "links.md")]
 WRITERS, CHANGES = 6, 5
 
 
@@ -41,9 +41,7 @@ def access(node: Node) -> tuple[str, str, str]:
 
 
 def test_the_examples_of_the_manual(node: Node) -> None:
-    examples = re.findall(
-        r"^```python\n(.*?)^```", "".join(page.read_text() for page in PAGES), re.DOTALL | re.MULTILINE
-    )
+    examples = [block for page in PAGES for block in code_blocks(page, "python")]
     assert examples
     environment = {**os.environ, **node.credentials, "PYTHONPATH": str(ROOT / "client")}
     printed = ""

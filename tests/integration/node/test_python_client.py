@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import os
-import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -26,10 +25,10 @@ from anvil.client import (
 )
 from anvil.client.operations import parts, searches
 from tests.integration.node.conftest import Node
+from tests.support.manual.blocks import code_blocks
 from tests.support.node_process import ROOT
 from tests.support.waiting import wait_until
 
-PAGE = ROOT / "docs/use/python-client.md"
 LARGE = os.urandom(5_000_000)
 
 
@@ -51,7 +50,7 @@ def client(node: Node) -> Iterator[Client]:
 
 
 def test_the_examples_of_the_manual(node: Node, tmp_path: Path) -> None:
-    examples = re.findall(r"^```python\n(.*?)^```", PAGE.read_text(), re.DOTALL | re.MULTILINE)
+    examples = code_blocks("use/python-client.md", "python")
     whole = [example for example in examples if "import" in example]
     assert len(whole) == 3
     environment = {**os.environ, **node.credentials, "PYTHONPATH": str(ROOT / "client")}

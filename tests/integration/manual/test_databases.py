@@ -1,0 +1,76 @@
+"""The pages about an external PostgreSQL server: configuration, moving to it, and regions."""
+
+from __future__ import annotations
+
+import secrets
+import shutil
+import urllib.parse
+
+import pytest
+
+from tests.support.manual.blocks import shell_block
+from tests.support.manual.deployment import (
+    PHOTO_KEY,
+    SERVER_KEY,
+    create_first_app,
+    database_host,
+    empty_databases,
+    has_photo,
+    upload_photo,
+    use_databases,
+)
+from tests.support.manual.machine import Machine, temporary_machine
+from tests.support.node_process import give_database
+from tests.support.postgres import Cluster, Databases
+from tests.support.s3_node import App
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
+
+
+def test_configure_and_rotate_the_server_key(machine: Machine, postgres_cluster: Cluster) -> None:
+    use_databases(machine, empty_databases(postgres_cluster, "configured"))
+    with machine.serve():
+        app = create_first_app(machine)
+        upload_photo(app)
+    keys = {"<new>": secrets.token_hex(32), "<old>": SERVER_KEY}
+    machine.configure(shell_block("deploy/configure.md", "PREVIOUS_KEYS=", keys))
+    with machine.serve():
+        assert has_photo(machine, app)
+
+
+def test_move_from_the_embedded_database(machine: Machine, postgres_cluster: Cluster) -> None:
+    """Restart with the URLs for failover, of which only the second server is running."""
+    store, host = machine.root / "var/lib/anvil", database_host(postgres_cluster)
+    give_database(store)
+    empty_databases(postgres_cluster, "moved")
+    machine.configure(STORAGE_PATH=store)
+    with machine.serve():
+        app = machine.app("var/lib/anvil")
+        upload_photo(app)
+        machine.run(shell_block("deploy/postgresql.md", "pg_dump", {"db.example.com/anvil_": f"{host}/moved_"}))
+    shutil.copytree(store / "secrets", machine.root / "etc/anvil")
+    for name in ("postgres", "secrets"):
+        shutil.rmtree(store / name)
+    stopped = urllib.parse.quote(str(machine.root), safe="")
+    servers = {"db1:5432,db2:5432/anvil_": f"{stopped}:5432,{host}:5432/moved_"}
+    machine.configure(shell_block("deploy/postgresql.md", "target_session_attrs", servers))
+    machine.configure(shell_block("deploy/postgresql.md", "JWT_SECRET_FILE="))
+    with machine.serve():
+        assert has_photo(machine, app)
+
+
+def test_add_a_region(machine: Machine, databases: Databases, postgres_cluster: Cluster) -> None:
+    use_databases(machine, databases)
+    with machine.serve(), temporary_machine() as europe:
+        app = create_first_app(machine)
+        use_databases(europe, databases)
+        addresses = {
+            "postgresql://.../control": databases.global_url,
+            "postgresql://.../europe": postgres_cluster.create("manual_europe"),
+            "https://s3.eu.example.com": europe.url,
+        }
+        europe.configure(shell_block("deploy/regions.md", "REGION=europe", addresses))
+        with europe.serve():
+            upload_photo(App(europe.url, "europe", app.access_key, app.secret_key))
+            response = app.raw("GET", f"/photos/{PHOTO_KEY}")
+            assert (response.status, response.headers["x-amz-bucket-region"]) == (301, "europe")

@@ -1,0 +1,56 @@
+"""Every shell block of the start, deploy and operate pages is run by a test, or listed here with a reason."""
+
+from __future__ import annotations
+
+import ast
+import functools
+
+from tests.support.manual.blocks import DOCS, SHELL_LANGUAGES, code_blocks, inline_command, parse_blocks, shell_block
+from tests.tidy import repository
+
+SECTIONS = ("start", "deploy", "operate")
+NOT_RUN = {
+    ("deploy/kubernetes.md", "create secret"): "It needs a Kubernetes cluster.",
+    ("deploy/kubernetes.md", "helm install"): "It needs a Kubernetes cluster.",
+    ("deploy/kubernetes.md", "tenants create"): "It needs a Kubernetes cluster.",
+    ("deploy/run.md", "useradd"): "It creates a system account and installs a systemd service.",
+    ("operate/back-up.md", "systemctl stop"): "It stops and starts a systemd service.",
+    ("deploy/configure.md", "https_proxy="): "It has no command, and affects only requests to other hosts.",
+}
+"""The reason for each block, which is identified by its page and a text that only this block contains."""
+
+
+@functools.cache
+def references(function: str) -> list[tuple[str, str]]:
+    """Return the page and the text of each call of `function` in the tests."""
+    found = []
+    for path in repository.python_files():
+        if repository.is_test(path) and f"{function}(" in repository.text(path):
+            for node in ast.walk(repository.tree(path)):
+                match node:
+                    case ast.Call(ast.Name(name), [ast.Constant(str(page)), ast.Constant(str(text)), *_]):
+                        if name == function:
+                            found.append((page, text))
+    return found
+
+
+def test_every_shell_block_is_run_or_listed() -> None:
+    pages = [str(path.relative_to(DOCS)) for section in SECTIONS for path in (DOCS / section).rglob("*.md")]
+    printed = {(page, block) for page in pages for block in code_blocks(page, *SHELL_LANGUAGES)}
+    run = {(page, shell_block(page, marker)) for page, marker in references("shell_block")}
+    listed = {(page, shell_block(page, marker)) for page, marker in NOT_RUN}
+    assert not run & listed, "remove the blocks that a test runs from NOT_RUN"
+    missing = "\n".join(f"{page}:\n{block}" for page, block in sorted(printed - run - listed))
+    assert not missing, f"run these blocks in tests/integration/manual, or add them to NOT_RUN:\n{missing}"
+
+
+def test_the_inline_commands_that_tests_run_are_printed() -> None:
+    for page, command in references("inline_command"):
+        inline_command(page, command)
+
+
+def test_fenced_indented_and_nested_blocks_are_found() -> None:
+    page = (
+        "```sh\na\n```\n\n    b\n    c\n\n```yaml\nx:\n\n    y: 1\n```\n\n1. Run:\n\n    ```console\n    $ d\n    ```\n"
+    )
+    assert parse_blocks(page, *SHELL_LANGUAGES) == ["a\n", "b\nc\n", "$ d\n"]
