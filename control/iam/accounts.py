@@ -7,17 +7,19 @@ from typing import Any
 
 from control.iam import web_identity
 from control.iam.call import Call, Deployment, Result
-from control.iam.condition_values import call_values
+from control.iam.condition_values import CREATES_RESOURCE, call_values
 from control.iam.issuers import IssuerKeys
+from control.iam.providers import provider_arn
 from control.iam.subjects import Subject
 from control.iam.table import OPERATIONS, Operation
 from control.iam.unserved import refuse_unserved
 from control.models import App, IamGroup, IamRole
 from control.orm_threads import OrmThreads
 from control.services.announcements import Changed
+from control.services.iam import scope
 from dataplane.access.decide import decide_administration, is_unrestricted
 from dataplane.access.policy.principals import caller_arn
-from dataplane.errors import AccessDenied, InvalidCredential, UnknownAction
+from dataplane.errors import AccessDenied, InvalidCredential, NoSuchResource, UnknownAction
 from dataplane.ports import AccountCall
 
 THREADS = 4
@@ -82,30 +84,50 @@ def _authorize(call: Call, action: str) -> None:
     principal = call.principal
     if is_unrestricted(principal):
         return
-    arn = _resource(call)
-    decision = decide_administration(principal, action, arn, call_values(call, action.partition(":")[2]))
-    if not decision.allowed:
-        raise AccessDenied(
-            f"User: {caller_arn(principal)} is not authorized to perform: {action} on resource: {arn} because "
-            f"{decision.reason.value}"
-        )
+    operation = action.partition(":")[2]
+    for arn in _resources(call, operation):
+        decision = decide_administration(principal, action, arn, call_values(call, operation))
+        if not decision.allowed:
+            raise AccessDenied(
+                f"User: {caller_arn(principal)} is not authorized to perform: {action} on resource: {arn} because "
+                f"{decision.reason.value}"
+            )
 
 
-def _resource(call: Call) -> str:
-    """Return the ARN of the resource that the call targets. Its path is looked up, because callers omit it."""
-    names = {Subject.USER: "UserName", Subject.GROUP: "GroupName", Subject.ROLE: "RoleName"}
+def _resources(call: Call, operation: str) -> list[str]:
+    """Return the ARNs on which the caller needs permission, from the parameters that the operation's handler uses."""
+    prefix = f"arn:aws:iam::{call.account}:"
     match call.subject:
         case Subject.USER | Subject.GROUP | Subject.ROLE as subject:
-            rows: Any = {Subject.USER: App.objects, Subject.GROUP: IamGroup.objects, Subject.ROLE: IamRole.objects}
-            name = call.find(names[subject]) or call.principal.app_name
-            row = rows[subject].filter(tenant=call.tenant, name__iexact=name).first()
-            path, name = (call.find("Path") or "/", name) if row is None else (row.path, row.name)
-            return f"arn:aws:iam::{call.account}:{subject.value}{path}{name}"
+            return [f"{prefix}{subject.value}{name}" for name in _identity_names(call, operation)]
+        case Subject.POLICY if operation == "CreatePolicy":
+            return [f"{prefix}policy{call.find('Path') or '/'}{call.find('PolicyName') or ''}"]
         case Subject.POLICY:
-            made = f"arn:aws:iam::{call.account}:policy{call.find('Path') or '/'}{call.find('PolicyName')}"
-            return call.find("PolicyArn") or made
+            return [call.find("PolicyArn") or f"{prefix}policy/"]
+        case Subject.PROVIDER if operation == "CreateOpenIDConnectProvider":
+            return [provider_arn(call.account, call.find("Url") or "")]
         case Subject.PROVIDER:
-            made = f"arn:aws:iam::{call.account}:oidc-provider/{(call.find('Url') or '').partition('://')[2]}"
-            return call.find("OpenIDConnectProviderArn") or made
+            return [call.find("OpenIDConnectProviderArn") or f"{prefix}oidc-provider/"]
         case Subject.ACCOUNT:
-            return f"arn:aws:iam::{call.account}:*"
+            return [f"{prefix}*"]
+
+
+def _identity_names(call: Call, operation: str) -> list[str]:
+    """Return the path and name of the targeted user, group or role and, for a rename, its new path and name.
+
+    The current path is looked up, because callers omit it.
+    """
+    parameter = {Subject.USER: "UserName", Subject.GROUP: "GroupName", Subject.ROLE: "RoleName"}[call.subject]
+    rows: Any = {Subject.USER: App.objects, Subject.GROUP: IamGroup.objects, Subject.ROLE: IamRole.objects}
+    name = call.find(parameter) or call.principal.app_name
+    if operation in CREATES_RESOURCE:
+        return [f"{call.find('Path') or '/'}{name}"]
+    try:
+        row = scope.named(rows[call.subject].filter(tenant=call.tenant), call.subject.value, name)
+    except NoSuchResource:
+        path = "/"
+    else:
+        path, name = row.path, row.name
+    if operation in ("UpdateUser", "UpdateGroup"):
+        return [path + name, (call.find("NewPath") or path) + (call.find(f"New{parameter}") or name)]
+    return [path + name]

@@ -173,6 +173,8 @@ class Call:
             raise InvalidArgument("policyArn", arn[:256], "it is no ARN of a policy.")
         account, path, name = match.groups()
         if account == "aws":
+            if path != "/":  # A second ARN for the same policy would evade conditions on iam:PolicyARN.
+                raise NoSuchResource("policy", arn)
             return managed.of_aws(name)
         if role_tenant is not None and self._request.principal is None:
             tenant, own_account = role_tenant, self.deployment.account_of(role_tenant.name)

@@ -13,6 +13,10 @@ from dataplane.errors import InvalidArgument, NoSuchResource
 
 Resource = App | IamRole | IamPolicy | OpenIdProvider
 
+CREATES_RESOURCE: Final = frozenset(
+    ("CreateUser", "CreateGroup", "CreateRole", "CreatePolicy", "CreateOpenIDConnectProvider")
+)
+"""The operations whose resource does not exist yet."""
 _SETS_TAGS: Final = frozenset(
     (
         "GetFederationToken",
@@ -40,7 +44,7 @@ def call_values(call: Call, operation: str) -> Values:
             case "aws:requesttag":
                 found = _new_tags(call, operation).get(tag)
             case "aws:resourcetag" | "iam:resourcetag":
-                resource = _resource(call)
+                resource = None if operation in CREATES_RESOURCE else _resource(call)
                 found = None if resource is None else resource.tags.get(tag)
             case "iam:policyarn":
                 found = call.find("PolicyArn") if operation.startswith(("Attach", "Detach")) else None
