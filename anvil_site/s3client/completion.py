@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing
 
 from anvil_site.s3client import COMMANDS
 from anvil_site.s3client.arguments import parser
@@ -43,7 +44,7 @@ _anvil() {{
     -*) case "${{words[2]}}" in
 {options}
         esac ;;
-    *:*) compadd -Q -S '' -- ${{(f)"$(anvil completion places "$word" 2>/dev/null)"}} ;;
+    *:*) compadd -S '' -- ${{(f)"$(anvil completion places "${{(Q)PREFIX}}" 2>/dev/null)"}} ;;
     *) _files ;;
   esac
 }}
@@ -85,19 +86,15 @@ def places(word: str, environment: Mapping[str, str]) -> Iterator[str]:
     from anvil_site.s3client.session import Session  # noqa: PLC0415
     from anvil_site.s3client.store import Folder  # noqa: PLC0415
 
-    session = Session(environment, Output(as_json=False), 1)
-    asked = session.remote(word)
-    store = session.store(asked)
-    if (
-        not asked.place.key
-        and not word.removeprefix("s3://").partition(":")[2].endswith("/")
-        and not word.endswith("/")
-    ):
-        start = word.removesuffix(asked.place.bucket)
-        yield from (f"{start}{name}/" for name, _ in store.buckets() if name.startswith(asked.place.bucket))
-        return
-    for _, entry in zip(range(1000), store.entries(asked.place, delimiter="/"), strict=False):
-        yield str(asked.at(entry.prefix if isinstance(entry, Folder) else entry.key))
+    with closing(Session(environment, Output(as_json=False), 1)) as session:
+        asked = session.remote(word)
+        store = session.store(asked)
+        if not asked.place.bucket or not (asked.place.key or word.endswith("/")):
+            start = word.removesuffix(asked.place.bucket)
+            yield from (f"{start}{name}/" for name, _ in store.buckets() if name.startswith(asked.place.bucket))
+            return
+        for _, entry in zip(range(1000), store.entries(asked.place, delimiter="/"), strict=False):
+            yield str(asked.at(entry.prefix if isinstance(entry, Folder) else entry.key))
 
 
 def _options() -> dict[str, list[str]]:
