@@ -98,14 +98,21 @@ class Records:
         """Find the last page of records by binary search on the offset, starting from the known records `found`."""
         behind = MAX_STREAM_BYTES + 1
         while True:
-            middle = (found[-1].place.offset + behind) // 2
+            start = found[-1].place.offset
+            middle = max(start, (start + behind) // 2)  # Concurrent appends can pass the upper bound.
             page = await self.page(bucket, stream, middle, _LISTED)
             if 0 < len(page) < _LISTED:
                 return page
             if page:
+                if page[-1].place.offset == start:
+                    raise InvalidKey(page[-1].key, f"another record of the stream {stream!r} has the same offset")
                 found = page
-            else:
+            elif middle > start:
                 behind = middle
+            else:  # The known records were deleted, so the search starts again.
+                found, behind = await self.page(bucket, stream, 0, _LISTED), MAX_STREAM_BYTES + 1
+                if len(found) < _LISTED:
+                    return found
 
 
 def _stored(stream: str, listed: ListedObject) -> Stored:
