@@ -33,6 +33,8 @@ MAX_SCHEMA_BYTES: Final = 256 * 1024
 MAX_DEPTH: Final = 50
 """The maximum nesting depth of parentheses and parameter types."""
 MAX_CAVEAT_CHARACTERS: Final = 4096
+_MAX_NESTED_EXCLUSIONS: Final = 4
+"""A longer chain `a - b - c ...` is parsed as the equivalent `a - (b + c ...)`, which bounds the depth of the tree."""
 
 _TOKEN = re.compile(
     r"""(?P<space>\s+|//[^\n]*|/\*.*?\*/)
@@ -165,8 +167,13 @@ class _Reader:
         if self._depth > MAX_DEPTH:
             self._fail(f"more than {MAX_DEPTH} parentheses within each other")
         found = self._intersection()
+        excluded: list[Expression] = []
         while self._may("-"):
-            found = Exclusion(found, self._intersection())
+            excluded.append(self._intersection())
+        if len(excluded) > _MAX_NESTED_EXCLUSIONS:
+            excluded = [Union(tuple(excluded))]
+        for part in excluded:
+            found = Exclusion(found, part)
         self._depth -= 1
         return found
 

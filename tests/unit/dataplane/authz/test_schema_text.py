@@ -136,3 +136,11 @@ def test_a_relationship_fits_the_schema_or_is_told_why_not(text: str, reason: st
         with pytest.raises(InvalidArgument) as refused:
             check_fits(schema, parse_relationship(text))
         assert reason in str(refused.value)
+
+
+def test_a_long_chain_of_exclusions_is_accepted() -> None:
+    relations = "relation viewer: user relation banned: user"
+    schema = parse_schema(f"definition user {{ {relations} permission view = viewer{' - banned' * 5000} }}")
+    check_schema(schema)
+    expected = Exclusion(Named("viewer"), Union((Named("banned"),) * 5000))
+    assert schema.definitions["user"].permissions["view"] == expected
