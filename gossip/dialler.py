@@ -81,13 +81,19 @@ class Dialler:
         why = "it announces no address"
         for text in self._addresses_of(node):
             try:
-                for address in await resolve(parse_cluster_address(text), self._family):
-                    link = await self._port.dial(address)
-                    if link.peer == node:
-                        return link
-                    why = f"another node answers at {shown(address)}"
-            except (Unreachable, OSError, ValueError) as error:
+                addresses = await resolve(parse_cluster_address(text), self._family)
+            except (OSError, ValueError) as error:
                 why = f"{text}: {error}"
+                continue
+            for address in addresses:
+                try:
+                    link = await self._port.dial(address)
+                except (Unreachable, OSError, ValueError) as error:
+                    why = f"{text}: {error}"
+                    continue
+                if link.peer == node:
+                    return link
+                why = f"another node answers at {shown(address)}"
         raise Unreachable(why)
 
     async def _attempt(self, node: NodeId, attempt: _Attempt) -> None:
