@@ -113,6 +113,6 @@ def _number(element: Element, name: str, largest: int) -> int | None:
     text = element.text_of(name)
     if text is None:
         return None
-    if not text.isascii() or not text.isdigit() or int(text[:12]) > largest:
+    if not text.isascii() or not text.isdigit() or len(text) > 20 or int(text) > largest:
         raise S3Error("MalformedXML")
     return int(text)

@@ -46,7 +46,7 @@ async def answer(site: Website, request: S3Request, key: str, read: Read) -> Res
     if redirect is not None:
         return _redirected(redirect)
     try:
-        return _as_page(await read(site.index_key(key)))
+        return await _as_page(await read(site.index_key(key)))
     except S3Error as error:
         failure = error
     if failure.status < 400:
@@ -59,7 +59,7 @@ async def answer(site: Website, request: S3Request, key: str, read: Read) -> Res
     if site.error_key and failure.status < 500:
         request.headers = {name: value for name, value in request.headers.items() if name not in _OF_THE_OBJECT}
         try:
-            page = _as_page(await read(site.error_key))
+            page = await _as_page(await read(site.error_key))
         except S3Error:
             raise failure from None
         page.status = failure.status
@@ -83,15 +83,20 @@ async def _is_folder(site: Website, key: str, read: Read) -> bool:
         found = await read(f"{key}/{site.index_suffix}")
     except S3Error:
         return False
-    close = getattr(found.body, "aclose", None)
-    if close is not None:
-        await close()
+    await _close_body(found)
     return True
 
 
-def _as_page(response: Response) -> Response:
+async def _close_body(response: Response) -> None:
+    close = getattr(response.body, "aclose", None)
+    if close is not None:
+        await close()
+
+
+async def _as_page(response: Response) -> Response:
     for name, value in response.headers:
         if name == _REDIRECT_OF_OBJECT:
+            await _close_body(response)
             return Response(301, [(b"location", value)])
     return response
 

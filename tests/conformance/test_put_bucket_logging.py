@@ -180,3 +180,13 @@ def test_logs_do_not_follow_the_targets_name_into_another_tenant(
 
     log_into(s3_node.main, bucket, target)  # The owner now chooses the other tenant's bucket.
     assert flush(s3_node.main, bucket)
+
+
+@pytest.mark.parametrize("digits", [20, 5000])
+def test_a_huge_number_with_leading_zeros_is_rejected(s3_node: S3Node, bucket: str, digits: int) -> None:
+    document = (
+        "<BucketLoggingStatus><LoggingEnabled><TargetBucket>a-bucket</TargetBucket><TargetPrefix/>"
+        f"<ObjectRollTime>{'0' * 12}{'9' * digits}</ObjectRollTime></LoggingEnabled></BucketLoggingStatus>"
+    )
+    reply = s3_node.main.raw("PUT", f"/{bucket}", "logging", body=document.encode())
+    assert (reply.status, reply.code) == (400, "MalformedXML")

@@ -202,3 +202,14 @@ def test_an_ordinary_writer_cannot_choose_the_date_of_a_version(s3_node: S3Node,
     refused = writer.raw("PUT", f"/{versioned}/a", headers=old, body=b"x")
     assert (refused.status, b"object:import" in refused.body) == (403, True)
     assert [found["Key"] for found in s3.list_object_versions(Bucket=versioned)["Versions"]] == ["copies/a"]
+
+
+@pytest.mark.parametrize("digits", [20, 5000])
+def test_a_huge_priority_is_rejected(s3_node: S3Node, versioned: str, target: str, digits: int) -> None:
+    document = (
+        f"<ReplicationConfiguration><Role>{ROLE}</Role><Rule><Priority>{'0' * 12}{'9' * digits}</Priority>"
+        "<Status>Enabled</Status><Filter/><DeleteMarkerReplication><Status>Disabled</Status></DeleteMarkerReplication>"
+        f"<Destination><Bucket>arn:aws:s3:::{target}</Bucket></Destination></Rule></ReplicationConfiguration>"
+    )
+    reply = s3_node.main.raw("PUT", f"/{versioned}", "replication", body=document.encode())
+    assert (reply.status, reply.code) == (400, "MalformedXML")

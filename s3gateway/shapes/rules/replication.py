@@ -124,7 +124,7 @@ def _is_on(element: Element) -> bool:
 
 def _priority(fields: dict[str, Element]) -> int:
     text = fields["Priority"].text.strip() if "Priority" in fields else "0"
-    if not text.isascii() or not text.isdecimal() or int(text[:11]) > _MOST_PRIORITY:
+    if not text.isascii() or not text.isdecimal() or len(text) > 20 or int(text) > _MOST_PRIORITY:
         raise S3Error("MalformedXML")
     return int(text)
 
