@@ -64,6 +64,8 @@ def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Option
     values: dict[str, Any] = {}
     for option in OPTIONS:
         text, source = _lookup(option, sources, problems)
+        if option.name == "workers" and text.lower() == "auto":
+            text = str(min(_usable_cores(), _LARGEST_DEFAULT_WORKERS))
         if not text:
             values[option.name] = () if option.kind.many else None
             continue
@@ -155,8 +157,6 @@ def _lookup(option: Option, sources: Sequence[Mapping[str, str]], problems: list
             problems.append(f"{' and '.join(found)} are the same option and have different values")
         if found:
             return next(iter(found.values())), next(iter(found))
-    if option.name == "workers":
-        return str(min(_usable_cores(), _LARGEST_DEFAULT_WORKERS)), option.variable
     return option.default, option.variable
 
 

@@ -27,6 +27,8 @@ class LogDelivery:
         self._rows = rows
         self._node = node
         self._directory = directory
+        self._delivered = 0
+        """The number of lines set aside that are already stored. A retry skips them."""
 
     def periodic_job(self) -> PeriodicJob:
         return PeriodicJob("log-lines", self.run, EVERY_SECONDS)
@@ -35,12 +37,14 @@ class LogDelivery:
         """Store the lines that the previous run set aside. A crash just afterwards can cause duplicates."""
         lines = await asyncio.to_thread(lambda: [line for raw in taken_lines(self._directory) if (line := read(raw))])
         try:
-            for start in range(0, len(lines), AT_ONCE):
+            for start in range(self._delivered, len(lines), AT_ONCE):
                 await self._rows.add(self._node, lines[start : start + AT_ONCE])
+                self._delivered = min(start + AT_ONCE, len(lines))
             if lines:
                 await self._rows.clean(self._node)
         except DomainError:
             return  # the files wait for the database, whose trouble others log
+        self._delivered = 0
         await asyncio.to_thread(take_files, self._directory)
 
 

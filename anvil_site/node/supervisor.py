@@ -428,10 +428,11 @@ class Supervisor:
             return
         database = self._storage.database if self._storage is not None else None
         own = {child.pid for child in self._children} | {database.server.pid if database else None}
-        while (ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT | _WNOTHREAD)) is not None:
-            if ended.si_pid in own:
-                return  # its owner asks for it next
-            os.waitpid(ended.si_pid, 0)
+        with contextlib.suppress(ChildProcessError):  # There are no children while all of them await a restart.
+            while (ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT | _WNOTHREAD)) is not None:
+                if ended.si_pid in own:
+                    return  # its owner asks for it next
+                os.waitpid(ended.si_pid, 0)
 
     def _reload(self) -> None:
         """Apply the reloadable options from ENV_FILE and NAME_FILE files. If a value is invalid, nothing changes."""

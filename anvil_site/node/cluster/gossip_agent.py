@@ -195,7 +195,7 @@ class RememberedMembers:
         except FileNotFoundError:
             return []
         except (OSError, ValueError, TypeError) as error:
-            logger.warning("Cannot save the member list", extra={"path": str(self._path), "reason": str(error)})
+            logger.warning("Cannot read the member list", extra={"path": str(self._path), "reason": str(error)})
             return []
 
 

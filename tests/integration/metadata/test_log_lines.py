@@ -6,11 +6,13 @@ import json
 import os
 from datetime import UTC, datetime
 from pathlib import Path
+from unittest.mock import DEFAULT, AsyncMock
 
 import pytest
 
 from anvil_site.log_files import LogFile
-from anvil_site.node.log_delivery import LogDelivery
+from anvil_site.node.log_delivery import AT_ONCE, LogDelivery
+from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.statistics import log_rows
 from dataplane.metadata.statistics.log_rows import LogRows
 from dataplane.metadata.store import MetadataStore
@@ -47,3 +49,17 @@ async def test_the_newest_of_each_node_stay(
         await delivery.run()
         assert [message for _, _, message, _ in rows(regional_url, SHOWN, [node])] == list("34567")
         await delivery.run()
+
+
+async def test_a_retry_does_not_repeat_stored_lines(store: MetadataStore, regional_url: str, tmp_path: Path) -> None:
+    failure = MetadataUnavailable("The database is restarting")
+    outcomes = [DEFAULT, failure, DEFAULT, failure, *[DEFAULT] * 6]  # The second batch fails, and then the pruning.
+    pool = AsyncMock(execute=AsyncMock(wraps=store.pool.execute, side_effect=outcomes))
+    delivery = LogDelivery(LogRows(pool), "node-4", tmp_path)
+    for number in range(AT_ONCE + 1):
+        logged(tmp_path / "steward.jsonl", str(number))
+    await delivery.run()
+    logged(tmp_path / "steward.jsonl", str(AT_ONCE + 1))
+    for _ in range(4):
+        await delivery.run()
+    assert [int(message) for _, _, message, _ in rows(regional_url, SHOWN, ["node-4"])] == list(range(AT_ONCE + 2))

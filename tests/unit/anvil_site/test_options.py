@@ -264,3 +264,7 @@ def test_settings_of_the_embedded_database_are_sizes_and_intervals_only() -> Non
     for wrong in ("fsync=off", "listen_addresses=0.0.0.0", "shared_buffers", "shared_buffers=1 GB"):
         [problem] = problems_of({"EMBEDDED_DATABASE_SETTINGS": wrong})
         assert problem.startswith("EMBEDDED_DATABASE_SETTINGS: ")
+
+
+def test_workers_accepts_its_documented_default() -> None:
+    assert load_options({"WORKERS": "auto"}).workers == load_options({}).workers
