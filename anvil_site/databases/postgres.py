@@ -208,6 +208,8 @@ class EmbeddedPostgres:
             with contextlib.suppress(subprocess.TimeoutExpired):
                 process.wait(2.0)
             process.kill()
+            with contextlib.suppress(subprocess.TimeoutExpired):  # It may be stuck on a hung drive.
+                process.wait(1.0)
             self._process = None
         self.stop()
 

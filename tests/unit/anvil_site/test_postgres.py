@@ -198,4 +198,4 @@ def test_a_recovery_that_goes_on_is_not_given_up(tmp_path: Path, monkeypatch: py
         server.start(timeout_seconds=1.5)
         assert server.exit_code() is None
     finally:
-        server.abandon()  # the script ignores SIGINT if the tests run as a background job
+        server.abandon()  # The script ignores SIGINT and SIGQUIT if the tests run as a background job.
