@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 
 import pytest
@@ -25,18 +24,23 @@ _SCENES_AT_ONCE = 6
 
 
 @pytest.fixture(scope="module")
-def played(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Played]:
-    """Play the situations of the selected tests. With one worker, a change through S3 holds for the next request."""
+def played(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Played:
+    """Play the situations of the selected tests. With one worker, a change through S3 holds for the next request.
+
+    All scenes finish before the first test runs. pytest removes PYTEST_CURRENT_TEST from the environment after each
+    test, which raises KeyError in a thread that is iterating over the environment, as boto3 does for each new client.
+    """
     selected = {item.callspec.params["situation"].name for item in request.session.items if item.path == request.path}  # type: ignore[attr-defined]
 
     with running_node(tmp_path_factory.mktemp("node"), workers=1, options=OPTIONS) as node:
         administrator = Administrator(node)
         with ThreadPoolExecutor(_SCENES_AT_ONCE) as pool:
-            yield {
+            return {
                 each.name: pool.submit(play, each, WAYS, administrator) for each in SITUATIONS if each.name in selected
             }
 
 
+@pytest.mark.timeout(1200)  # The first test waits for all scenes.
 @pytest.mark.parametrize("way", WAYS, ids=lambda way: way.name)
 @pytest.mark.parametrize("situation", SITUATIONS, ids=lambda situation: situation.name)
 def test_the_way_obeys_the_rule(played: Played, situation: Situation, way: Way) -> None:
