@@ -357,6 +357,10 @@ screenshots: $(DEV_STAMP) system-packages ## Retake the console screenshots in d
 openapi: $(DEV_STAMP) ## Write docs/reference/openapi.yaml anew from the REST views
 	$(BIN)/python manage.py spectacular --validate --fail-on-warn --file docs/reference/openapi.yaml
 
+.PHONY: blocking-client
+blocking-client: $(DEV_STAMP) ## Generate the blocking Python client from the asyncio client
+	$(BIN)/python client/generate_blocking.py
+
 .PHONY: proto
 proto: $(DEV_STAMP) ## Compile the native API's .proto files, for the node and for the client
 	$(BIN)/python -m grpc_tools.protoc -I . --python_out=. --pyi_out=. --grpc_python_out=. $(PROTOS)

@@ -1,4 +1,4 @@
-"""The asyncio client. `blocking_client` provides the same methods for synchronous code."""
+"""The asyncio client. After a change, run `make blocking-client` to update `blocking_client.py`."""
 
 from __future__ import annotations
 

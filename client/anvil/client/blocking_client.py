@@ -1,4 +1,4 @@
-"""The blocking client. `async_client` provides the same methods for asyncio."""
+"""The blocking client. Do not edit it: `make blocking-client` generates it from `async_client.py`."""
 
 from __future__ import annotations
 

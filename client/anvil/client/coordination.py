@@ -1,6 +1,7 @@
 """Leases and atomically updated documents, for coordinating programs that share a bucket.
 
 These classes are mixins of `Bucket` and `AsyncBucket`.
+`make blocking-client` generates the blocking classes from the asyncio classes, so edit only the latter.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The methods of `Client` and `AsyncClient` for searching buckets and managing text indexes."""
+"""The methods of `Client` and `AsyncClient` for searching buckets and managing text indexes.
+
+`make blocking-client` generates the blocking classes from the asyncio classes, so edit only the latter.
+"""
 
 from __future__ import annotations
 

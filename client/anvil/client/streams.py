@@ -1,6 +1,7 @@
 """Append streams, to which many clients can add records while others read them.
 
 These classes are mixins of `Bucket` and `AsyncBucket`.
+`make blocking-client` generates the blocking classes from the asyncio classes, so edit only the latter.
 """
 
 from __future__ import annotations

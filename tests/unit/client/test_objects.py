@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import io
 import json
 import os
@@ -15,22 +14,14 @@ import pytest
 
 from anvil.client import (
     AlreadyExists,
-    AsyncBucket,
     AsyncClient,
-    AsyncObjectReader,
-    AsyncWatch,
     Bucket,
     Client,
     Folder,
     NotFound,
-    ObjectReader,
     PermissionDenied,
     PreconditionFailed,
-    Watch,
 )
-from anvil.client.coordination import AsyncCoordination, Coordination
-from anvil.client.searching import AsyncIndexes, AsyncSearching, Indexes, Searching
-from anvil.client.streams import AsyncStreams, Streams
 from tests.support.doubles.fake_store import SECRET, FakeStore, etag_of
 
 LARGE = os.urandom(2_500_000)
@@ -247,27 +238,3 @@ async def test_the_async_client(store: FakeStore, tmp_path: Path) -> None:
         assert await (await photos.get("b")).read() == LARGE
         assert [found.key async for found in photos.list()] == ["a", "b"]
         assert [bucket.name async for bucket in client.buckets()] == ["photos"]
-
-
-def test_both_clients_have_the_same_methods() -> None:
-    pairs: list[tuple[type, type]] = [
-        (Client, AsyncClient),
-        (Bucket, AsyncBucket),
-        (Coordination, AsyncCoordination),
-        (Streams, AsyncStreams),
-        (Searching, AsyncSearching),
-        (Indexes, AsyncIndexes),
-        (ObjectReader, AsyncObjectReader),
-        (Watch, AsyncWatch),
-    ]
-    for blocking, other in pairs:
-        names = {name for name in vars(blocking) if not name.startswith("_")}
-        assert names == {name for name in vars(other) if not name.startswith("_")}
-        for name in names | {"__init__"}:
-            ours, theirs = getattr(blocking, name), getattr(other, name)
-            assert ours.__doc__ == theirs.__doc__
-            if callable(ours):
-                parameters = inspect.signature(ours).parameters, inspect.signature(theirs).parameters
-                assert [str(one).replace("Async", "") for one in parameters[0].values()] == [
-                    str(one).replace("Async", "") for one in parameters[1].values()
-                ], name
