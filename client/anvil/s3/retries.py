@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from typing import Final
 
 from botocore.awsrequest import AWSResponse
@@ -9,10 +10,14 @@ from botocore.exceptions import HTTPClientError
 from botocore.model import OperationModel, ServiceModel
 from botocore.retries import standard
 
+from anvil.s3.backoff import backoff_seconds
 from anvil.s3.failures import Refused
 
 _OPERATION: Final = OperationModel({}, ServiceModel({}, "s3"))
 """An empty operation model. S3's retry rules apply to all operations, so the large service model is not needed."""
+_FIRST_SECONDS: Final = 0.05
+_FIRST_THROTTLED_SECONDS: Final = 1.0
+_MAX_SECONDS: Final = 20.0
 
 
 def retry_delay(error: Exception, attempt: int, max_attempts: int) -> float | None:
@@ -27,4 +32,5 @@ def retry_delay(error: Exception, attempt: int, max_attempts: int) -> float | No
     if not standard.StandardRetryConditions(max_attempts).is_retryable(context):
         return None
     throttling = standard.ThrottlingErrorDetector(standard.RetryEventAdapter())
-    return float(standard.ExponentialBackoff(throttling_detector=throttling).delay_amount(context))
+    first_seconds = _FIRST_THROTTLED_SECONDS if throttling.is_throttling_error_from_context(context) else _FIRST_SECONDS
+    return random.random() * backoff_seconds(attempt - 1, first_seconds, _MAX_SECONDS)  # noqa: S311 - only jitter

@@ -16,6 +16,7 @@ from anvil.client.operations.put import put
 from anvil.client.operations.requests import fence
 from anvil.client.operations.session import Session
 from anvil.client.values import Lease, ObjectInfo, Written
+from anvil.s3.backoff import backoff_seconds
 
 Update: TypeAlias = Callable[[bytes | None], bytes]
 AsyncUpdate: TypeAlias = Callable[[bytes | None], bytes | Awaitable[bytes]]
@@ -29,7 +30,7 @@ async def update(
     session: Session, bucket: str, key: str, change: AsyncUpdate, *, content_type: str, lease: Lease | None
 ) -> Written:
     ends = time.monotonic() + session.timeout
-    longest = _FIRST_PAUSE_SECONDS
+    retries = 0
     while True:
         info, data = await _read(session, bucket, key)
         changed = change(data)
@@ -49,11 +50,12 @@ async def update(
         except LeaseLost:
             raise
         except PreconditionFailed:
+            longest = backoff_seconds(retries, _FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
             pause = random.uniform(0, longest)  # noqa: S311 - spreads clients, hides nothing
             if time.monotonic() + pause >= ends:
                 raise
         await session.waits.network(asyncio.sleep(pause))
-        longest = min(_LONGEST_PAUSE_SECONDS, longest * 2)
+        retries += 1
 
 
 async def _read(session: Session, bucket: str, key: str) -> tuple[ObjectInfo | None, bytes | None]:

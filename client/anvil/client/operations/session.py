@@ -15,6 +15,7 @@ from anvil.client.connection.loop_thread import run_in_loop
 from anvil.client.connection.methods import Method
 from anvil.client.connection.transport import Transport
 from anvil.client.errors import AnvilError, PermissionDenied, TimedOut, Unauthenticated
+from anvil.s3.backoff import backoff_seconds
 
 logger = logging.getLogger("anvil.client")
 
@@ -151,7 +152,7 @@ class Attempts:
         now = time.monotonic()
         if self._ends is None:
             self._ends = now + self._session.timeout
-        longest = min(LONGEST_PAUSE_SECONDS, FIRST_PAUSE_SECONDS * 2 ** min(self._failures, 32))
+        longest = backoff_seconds(self._failures, FIRST_PAUSE_SECONDS, LONGEST_PAUSE_SECONDS)
         pause = longest * random.uniform(0.5, 1.0)  # noqa: S311 - spreads clients, hides nothing
         if now + pause >= self._ends and not endless:
             raise error

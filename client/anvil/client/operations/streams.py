@@ -13,6 +13,7 @@ from anvil.client.errors import AnvilError
 from anvil.client.operations.conversions import record, written
 from anvil.client.operations.session import Attempts, Session
 from anvil.client.values import Lease, Record, Written
+from anvil.s3.backoff import backoff_seconds
 
 SEAL_SECONDS: Final = 900.0
 """The minimum timeout for sealing, which may have to rewrite a gigabyte of data."""
@@ -39,7 +40,7 @@ async def records(session: Session, bucket: str, stream: str, offset: int, follo
     """Yield a stream's records, page by page. With `follow`, poll for new ones at intervals of up to a second."""
     request = pb.ReadRecordsRequest(bucket=bucket, stream=stream, offset=offset, limit=_PAGE)
     attempts = Attempts(session)
-    pause = _SHORTEST_PAUSE_SECONDS
+    empty_polls = 0
     while True:
         received = 0
         download = session.transport.download(READ_RECORDS, request, session.timeout)
@@ -61,7 +62,8 @@ async def records(session: Session, bucket: str, stream: str, offset: int, follo
             continue
         if not follow:
             return
-        pause = _SHORTEST_PAUSE_SECONDS if received else min(_LONGEST_PAUSE_SECONDS, pause * 2)
+        empty_polls = 0 if received else empty_polls + 1
+        pause = backoff_seconds(empty_polls, _SHORTEST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
         await session.waits.network(asyncio.sleep(pause))
 
 
