@@ -11,7 +11,6 @@ databases and models loaded.
 from __future__ import annotations
 
 import difflib
-import functools
 import gc
 import importlib
 import os
@@ -24,7 +23,8 @@ from typing import TYPE_CHECKING, NoReturn
 from anvil_site import __version__
 from anvil_site.s3client import COMMANDS
 from control.management import commands
-from control.management.spelling import NEWER_WORDS, OWN_NOUNS, SHORT_NAMES, spelled, with_name
+from control.management.command_table import COMMAND_TABLE
+from control.management.spelling import spelled, with_name
 
 if TYPE_CHECKING:
     from anvil_site.layout import Layout
@@ -34,76 +34,14 @@ FAILED = 1
 INTERRUPTED = 128 + signal.SIGINT
 PIPE_CLOSED = 128 + signal.SIGPIPE
 
-_GROUPS = ("admin", *OWN_NOUNS)
-_SPELLINGS = {
-    **{short: name for name, short in SHORT_NAMES.items()},
-    **{words.removeprefix("admin ").replace("-", "_").replace(" ", "_"): name for name, words in NEWER_WORDS.items()},
-}
-_OLDER_NOUNS = {"keys": "encryption-keys", "policies": "grants"}
-_COMMAND_DIRECTORIES = [str(Path(__file__).with_name("management") / "commands"), commands.__path__[0]]
-_WITHOUT_DATABASE = frozenset(
-    (
-        "anvil_serve",
-        "backup_list",
-        "cluster_status",
-        "config",
-        "healthcheck",
-        "import_s3",
-        "index_create",
-        "index_delete",
-        "index_show",
-        "recover",  # It opens the databases itself, once it has locked the stores.
-        "search",
-        "watch",
-    )
-)
+_OWN_WORDS = {name: info.spelling.split() for name, info in sorted(COMMAND_TABLE.items()) if info.own}
+_GROUPS = {words[0] for words in _OWN_WORDS.values() if len(words) > 1} - {"policy"}
+"""The first words that print a list of their subcommands."""
+_ALIASES = {info.alias: name for name, info in COMMAND_TABLE.items() if info.alias}
+_ADMIN_NOUNS = {name.partition("_")[0]: words[1] for name, words in _OWN_WORDS.items() if words[0] == "admin"}
+"""The current spelling of each noun in a command's name, such as `grants` for `policies`."""
 MIGRATE = "migrate"
 """The only command besides `anvil_serve` and `recover` that creates a missing database."""
-READ_LATER = frozenset(("repair_run", "verify"))
-"""Commands whose arguments cannot be parsed early, because defining them requires the command's implementation."""
-DJANGO_ON_THE_DATABASE = frozenset(
-    (
-        "changepassword",
-        "clearsessions",
-        "createcachetable",
-        "createsuperuser",
-        "dbshell",
-        "drf_create_token",
-        "dumpdata",
-        "flush",
-        "inspectdb",
-        "loaddata",
-        MIGRATE,
-        "remove_stale_contenttypes",
-        "runserver",
-        "shell",
-        "showmigrations",
-        "sqlflush",
-        "sqlmigrate",
-        "sqlsequencereset",
-    )
-)
-DJANGO_WITHOUT_DATABASE = frozenset(
-    (
-        "check",
-        "collectstatic",
-        "compilemessages",
-        "diffsettings",
-        "findstatic",
-        "generateschema",
-        "help",
-        "makemessages",
-        "makemigrations",
-        "optimizemigration",
-        "sendtestemail",
-        "spectacular",
-        "squashmigrations",
-        "startapp",
-        "startproject",
-        "test",
-        "testserver",
-    )
-)
 _OVERVIEW = """\
 usage: anvil COMMAND ...
 
@@ -181,8 +119,7 @@ def _run_for_user(arguments: Sequence[str]) -> NoReturn:
 def _following_words() -> Mapping[str, Sequence[str]]:
     """Return the shell completions for each command prefix, such as `create` and `delete` for `admin apps`."""
     found: dict[str, list[str]] = {}
-    for name in sorted(own_commands()):
-        words = spelled(name).split()[1:]
+    for words in _OWN_WORDS.values():
         for count, word in enumerate(words):
             following = found.setdefault(" ".join(words[:count]), [])
             if word not in following:
@@ -200,45 +137,35 @@ def translate(arguments: Sequence[str]) -> list[str]:
         case ["help", group, *_] as asked if group in _GROUPS:
             command = translate([*asked[1:], "--help"])
             return command if command[0] != "help" else asked
-        case ["admin", noun, verb, *rest] if (name := _name(noun, verb)) in own_commands():
+        case ["admin", noun, verb, *rest] if (name := _name(noun, verb)) in _OWN_WORDS:
             return [name, *rest]
-        case [noun, verb, *rest] if noun in OWN_NOUNS and (name := _name(noun, verb)) in own_commands():
+        case [noun, verb, *rest] if noun in _GROUPS and (name := _name(noun, verb)) in _OWN_WORDS:
             return [name, *rest]
-        case ["policy", "check" | "explain" as verb, *rest]:
-            return [_name("policy", verb), *rest]
+        case ["policy", verb, *rest] if (name := _name("policy", verb)) in _OWN_WORDS:
+            return [name, *rest]
         case [group, *_] as asked if group in _GROUPS:
             return ["help", *(word for word in asked if word not in ("--help", "-h"))]
         case [first, *rest]:
-            return [_SPELLINGS.get(first, first), *rest]
+            return [_ALIASES.get(first, first), *rest]
         case _:
             return []
 
 
 def _name(noun: str, verb: str) -> str:
     name = f"{noun}_{verb}".replace("-", "_")
-    return _SPELLINGS.get(name, name)
-
-
-@functools.cache
-def own_commands() -> frozenset[str]:
-    """Return the names of Anvil's management commands by listing their files, without importing them."""
-    return frozenset(name for directory in _COMMAND_DIRECTORIES for name in _names_in(directory))
-
-
-def _names_in(directory: str) -> frozenset[str]:
-    return frozenset(name.removesuffix(".py") for name in os.listdir(directory) if name[0] not in "_.")
+    return _ALIASES.get(name, name)
 
 
 def _read_arguments(arguments: Sequence[str]) -> None:
     """Exit on invalid arguments or a request for help, before any database or large module is loaded."""
     name, *rest = arguments
-    known = own_commands() | DJANGO_ON_THE_DATABASE | DJANGO_WITHOUT_DATABASE | COMMANDS.keys()
+    known = COMMAND_TABLE.keys() | COMMANDS.keys()
     if name not in known:
         near = difflib.get_close_matches(name, known, n=1)
         meant = f" Did you mean `{spelled(near[0])}`?" if near else ""
         _exit(USAGE, f"There is no command {name!r}.{meant} `anvil help` lists them.")
-    if name in own_commands() and name not in READ_LATER:
-        folder = "control" if name in _names_in(commands.__path__[0]) else "anvil_site"
+    if name in _OWN_WORDS and COMMAND_TABLE[name].parse_early:
+        folder = "control" if Path(commands.__path__[0], f"{name}.py").exists() else "anvil_site"
         command = importlib.import_module(f"{folder}.management.commands.{name}").Command()
         command._called_from_command_line = True
         command.create_parser("anvil", name).parse_args(rest)
@@ -247,8 +174,7 @@ def _read_arguments(arguments: Sequence[str]) -> None:
 def _verbs(group: str, noun: str = "") -> str:
     """Return a help line that lists the verbs of each noun in the group, or only those of `noun`."""
     verbs: dict[str, list[str]] = {}
-    for name in sorted(own_commands()):
-        words = spelled(name).split()[1:]
+    for words in _OWN_WORDS.values():
         if words[0] == group and len(words) > 1:
             verbs.setdefault(" ".join(words[:-1]), []).append(words[-1])
     lines = [f"  {words:<18} {' | '.join(found)}\n" for words, found in verbs.items() if words.endswith(noun)]
@@ -258,7 +184,7 @@ def _verbs(group: str, noun: str = "") -> str:
 def _explain(group: str, words: Sequence[str]) -> NoReturn:
     """Print the subcommands of a command group and exit. Unknown words are reported as a usage error."""
     noun = next(iter(words), "") if group == "admin" else ""
-    noun = _OLDER_NOUNS.get(noun, noun)
+    noun = _ADMIN_NOUNS.get(noun, noun)
     known = _verbs(group, f" {noun}" if noun else "")
     is_mistaken = len(words) > (1 if group == "admin" else 0) or not known
     if is_mistaken:
@@ -271,10 +197,10 @@ def _explain(group: str, words: Sequence[str]) -> NoReturn:
 def needs_database(arguments: Sequence[str]) -> bool:
     if not arguments or "--help" in arguments or "-h" in arguments:
         return False
-    name = arguments[0]
-    if name == "backup_verify":  # Only --repair, which may be abbreviated, reads from the cluster.
-        return any(len(word) > 2 and "--repair".startswith(word) for word in arguments)
-    return name in DJANGO_ON_THE_DATABASE or (name in own_commands() and name not in _WITHOUT_DATABASE)
+    if (info := COMMAND_TABLE.get(arguments[0])) is None:
+        return False
+    # argparse accepts abbreviated flags.
+    return info.database or any(len(word) > 2 and info.database_flag.startswith(word) for word in arguments)
 
 
 def _connect(command: str) -> None:
@@ -303,7 +229,7 @@ def _connect(command: str) -> None:
     except PermissionError as error:
         _exit(FAILED, f"{error}: run the command as the account that runs the node.")
 
-    if command in own_commands() and command.endswith(("_list", "_show")):
+    if COMMAND_TABLE[command].read_only:
         os.environ[READS_ONLY_VARIABLE] = "1"
 
     import django  # noqa: PLC0415

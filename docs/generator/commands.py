@@ -10,7 +10,7 @@ from django.core.management.base import BaseCommand, DjangoHelpFormatter
 
 from anvil_site.configuration.options import OPTIONS
 from anvil_site.s3client.arguments import parser
-from control.management.spelling import SHORT_NAMES, spelled
+from control.management.spelling import spelled
 from docs.generator.markdown import code, page, table
 
 OWN_APPS = ("anvil_site", "control", "dataplane")
@@ -26,7 +26,7 @@ def own_commands() -> Iterator[tuple[str, BaseCommand]]:
 
 def _arguments(command: BaseCommand, name: str) -> Iterator[tuple[str, str]]:
     node_options: set[str] = set()
-    if name in SHORT_NAMES:  # the page says of it that it takes them all
+    if name == "anvil_serve":  # the page says of it that it takes them all
         node_options = {flag for option in OPTIONS for flag in (option.flag, f"{option.flag}-file")}
     return _rows(command.create_parser("anvil", name), DJANGO_OPTIONS | node_options)
 
@@ -66,7 +66,7 @@ def commands_page() -> str:
     for name, command in own_commands():
         blocks.append(f"## {name}")
         blocks.append(f"`manage.py {name}` = `{spelled(name)}`\n\n{command.help}")
-        if name in SHORT_NAMES:
+        if name == "anvil_serve":
             blocks.append("Takes every [option of the node](options.md) as a flag.")
         rows = list(_arguments(command, name))
         if rows:

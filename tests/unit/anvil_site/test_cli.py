@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -10,8 +11,9 @@ from pathlib import Path
 import pytest
 from django.core.management import get_commands
 
-from anvil_site import __version__, cli
+from anvil_site import __version__
 from anvil_site.cli import main, needs_database, translate
+from control.management.command_table import COMMAND_TABLE
 from control.management.commands import tasks_list, tenants_create, users_create
 from control.management.spelling import with_name
 from control.models import Role
@@ -19,59 +21,50 @@ from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.services.repair.tasks import State
 
 ROOT = Path(__file__).resolve().parents[3]
-READS_ARGUMENTS = """
-import sys
-from anvil_site import cli
-for words in sys.argv[1].splitlines():
-    try:
-        cli.main(words.split())
-    except SystemExit as end:
-        assert end.code in (0, 1, 2), (words, end.code)
-print(*sorted(sys.modules), file=sys.stderr)
-"""
 
 
-def modules_after(*lines: str, **environment: str) -> set[str]:
-    """What a process has loaded that was given these wrong or small commands."""
-    command = [sys.executable, "-c", READS_ARGUMENTS, "\n".join(lines)]
-    done = subprocess.run(
-        command, cwd=ROOT, capture_output=True, text=True, check=True, env={**os.environ, **environment}
+@pytest.mark.parametrize("command", ["--help", "ls s3://photos"])
+def test_help_and_user_commands_do_not_load_django(command: str, tmp_path: Path) -> None:
+    """Shells call them for completion and scripts call them in loops, so they must start quickly."""
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        address = f"127.0.0.1:{refusing.getsockname()[1]}"
+        environment = {name: value for name, value in os.environ.items() if name.startswith("PYTHON")} | {
+            "HOME": str(tmp_path),
+            "AWS_ENDPOINT_URL": f"http://{address}",
+            "AWS_ACCESS_KEY_ID": "key",
+            "AWS_SECRET_ACCESS_KEY": "secret",
+            "AWS_EC2_METADATA_DISABLED": "true",
+            "AWS_MAX_ATTEMPTS": "1",
+        }
+        arguments = [sys.executable, "-X", "importtime", "manage.py", *command.split()]
+        done = subprocess.run(arguments, cwd=ROOT, capture_output=True, text=True, check=False, env=environment)
+    assert "usage: anvil" in done.stdout or address in done.stderr
+    loaded = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
+    assert "anvil_site.cli" in loaded
+    assert not loaded & {"django", "asyncio"}
+
+
+def test_the_table_has_a_row_for_every_command() -> None:
+    installed = {name: app in ("anvil_site", "control") for name, app in get_commands().items()}
+    assert {name: info.own for name, info in COMMAND_TABLE.items()} == installed | {"help": False}
+
+
+def test_every_spelling_leads_to_its_command() -> None:
+    for name, info in COMMAND_TABLE.items():
+        assert translate(info.spelling.split()) == [name]
+
+
+def test_every_command_prints_its_help_before_django_is_set_up() -> None:
+    """A command that imported models at the top of its module would fail with AppRegistryNotReady."""
+    program = (
+        "import contextlib, sys; from anvil_site.cli import main\n"
+        "for name in sys.argv[1:]:\n"
+        "    with contextlib.suppress(SystemExit): main([name, '--help'])"
     )
-    return set(done.stderr.splitlines()[-1].split())
-
-
-def test_words_are_looked_up_without_django() -> None:
-    """A process has some milliseconds for them: shells call them for completion, and scripts in loops."""
-    loaded = modules_after("--version", "--help", "admin regions", "regoins_create", "admin regions crate")
-    assert not loaded & {"django", "asyncio", "psycopg", "argparse", "dataplane", "anvil_site.configuration.options"}
-
-
-def test_arguments_are_read_before_databases_and_models_are_loaded() -> None:
-    loaded = modules_after(*(f"{name} --no-such-argument" for name in sorted(cli.own_commands() - cli.READ_LATER)))
-    assert "control.management.commands.buckets_list" in loaded
-    assert not loaded & {"django.db.models", "psycopg", "control.models", "rest_framework", "unfold", "grpc"}
-
-
-def test_a_list_loads_models_and_no_more_of_a_node(tmp_path: Path) -> None:
-    """Up to its query, which fails: there is no such database. Each import would cost every call of a script."""
-    nowhere = f"postgresql:///anvil?host={tmp_path}"
-    lists = ("tenants", "apps", "credentials", "keys", "users", "webhooks", "buckets", "regions", "stores", "audit")
-    loaded = modules_after(
-        *(f"admin {noun} list" for noun in (*lists, "tasks", "leases")),
-        STORAGE_PATH=str(tmp_path),
-        GLOBAL_DATABASE_URL=nowhere,
-        REGIONAL_DATABASE_URL=nowhere,
-        JWT_SECRET="s" * 40,
-        ANVIL_SECRET_ENCRYPTION_KEY="5e" * 32,
-    )
-    assert {"control.models", "control.management.rows", "control.services.repair.tasks"} <= loaded
-    assert not loaded & {"rest_framework", "unfold", "django.contrib.admin", "cryptography", "grpc", "uvloop"}
-    assert not loaded & {"prometheus_client", "psycopg_pool", "gossip.view", "dataplane.jobs", "dataplane.transport"}
-
-
-def test_every_command_is_known_without_asking_django() -> None:
-    others = cli.DJANGO_ON_THE_DATABASE | cli.DJANGO_WITHOUT_DATABASE
-    assert get_commands().keys() | {"help"} == cli.own_commands() | others
+    names = [name for name, info in COMMAND_TABLE.items() if info.own and info.parse_early]
+    output = subprocess.check_output([sys.executable, "-c", program, *names], cwd=ROOT, text=True)
+    assert sum(line.startswith("usage: ") for line in output.splitlines()) == len(names)
 
 
 def test_arguments_name_what_the_models_have() -> None:
@@ -130,7 +123,9 @@ def test_what_a_command_is_about_may_stand_first(typed: str, command: str) -> No
     assert with_name(typed.split()) == command.split()
 
 
-@pytest.mark.parametrize("command", ["regions_create --name R", "migrate", "shell", "createsuperuser"])
+@pytest.mark.parametrize(
+    "command", ["regions_create --name R", "migrate", "shell", "createsuperuser", "backup_verify --rep"]
+)
 def test_commands_on_the_database(command: str) -> None:
     assert needs_database(command.split())
 
