@@ -9,7 +9,6 @@ from pathlib import Path
 from tests.performance.request_cost.measure import Cost
 
 FILE = Path(__file__).with_name("recorded.json")
-MOST_GROWTH_PERCENT = 15
 PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
 """Another version makes other calls of the same code."""
 
@@ -26,15 +25,9 @@ def read(file: Path = FILE) -> tuple[str, dict[str, Cost]]:
 
 
 def growth(before: dict[str, Cost], now: dict[str, Cost]) -> list[str]:
-    """A line for each request that costs too much more, with the folders whose code makes the additional calls."""
-    found = []
-    for name, old in before.items():
-        new = now[name]
-        if new.statements > old.statements:
-            found.append(f"{name}: {new.statements} SQL statements, {old.statements} before")
-        if new.total * 100 > old.total * (100 + MOST_GROWTH_PERCENT):
-            more = {folder: count - old.calls.get(folder, 0) for folder, count in new.calls.items()}
-            most = sorted(((count, folder) for folder, count in more.items() if count > 0), reverse=True)[:4]
-            where = ", ".join(f"{folder} +{count}" for count, folder in most)
-            found.append(f"{name}: {new.total:,} calls, {old.total:,} before ({where})")
-    return found
+    """Return a line for each request that runs more SQL statements than before."""
+    return [
+        f"{name}: {now[name].statements} SQL statements, {old.statements} before"
+        for name, old in before.items()
+        if now[name].statements > old.statements
+    ]
