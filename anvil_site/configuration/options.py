@@ -156,7 +156,7 @@ class Options(DataOptions):
         "CACHE_TTL",
         kinds.seconds(1, 86400 * 30),
         "3600",
-        "Time to live of values in the console's cache.",
+        "Has no effect. It is accepted so that existing configurations keep working.",
         unit="seconds",
     )
     redis_url: str | None = _option(
