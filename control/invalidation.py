@@ -23,6 +23,7 @@ from psycopg.rows import TupleRow
 
 from control.orm_threads import replace_connections
 from control.services.announcements import CHANNEL
+from dataplane.runtime.backoff import Backoff
 from dataplane.tasks.changes import SNAPSHOT, Changes
 
 logger = logging.getLogger(__name__)
@@ -37,8 +38,7 @@ CONNECT_TIMEOUT_SECONDS = 5.0
 ALL_SERVERS_TIMEOUT_SECONDS = 30.0
 PROBE_CHANNEL = "anvil_probe"
 PROBE_TIMEOUT_SECONDS = 2.0
-FIRST_RETRY_SECONDS = 0.1
-LONGEST_RETRY_SECONDS = 5.0
+_RECONNECT_BACKOFF = Backoff(first_seconds=0.1, factor=2.0, max_seconds=5.0)
 DEAF_RETRY_SECONDS = 60.0
 """The delay before retrying after a failed probe.
 
@@ -119,13 +119,13 @@ class InvalidationListener:
 
     async def run(self) -> None:
         """Listen until cancelled, reconnecting with exponential backoff."""
-        retry_seconds = FIRST_RETRY_SECONDS
+        retry_seconds = _RECONNECT_BACKOFF.first_seconds
         while True:
             try:
                 await self._listen()
             except (psycopg.Error, OSError, TimeoutError) as error:
                 if self._listening.is_set():
-                    retry_seconds = FIRST_RETRY_SECONDS
+                    retry_seconds = _RECONNECT_BACKOFF.first_seconds
                     replace_connections()  # to the same server: no request shall find out that they are dead
                 if isinstance(error, _Deaf):
                     retry_seconds = DEAF_RETRY_SECONDS
@@ -138,7 +138,7 @@ class InvalidationListener:
                 self.changes.show(None)
             # Spread, so that the workers of a restarted database do not come back all at once.
             await asyncio.sleep(retry_seconds * random.uniform(0.5, 1.0))  # noqa: S311 - no secret
-            retry_seconds = min(2 * retry_seconds, LONGEST_RETRY_SECONDS)
+            retry_seconds = _RECONNECT_BACKOFF.next_seconds(retry_seconds)
 
     async def _listen(self) -> None:
         connection = await self._connect(self._listen_url)

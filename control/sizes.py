@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from dataplane.runtime.sizes import format_size
+
 _SIZE: Final = re.compile(r"(\d+)\s*([KMGT]i?B|B)?", re.IGNORECASE)
 _FACTORS: Final = {
     "b": 1,
@@ -38,9 +40,4 @@ def spell_size(size: int) -> str:
 
 def in_units(size: int) -> str:
     """Format an approximate size for display, such as 3.2 GiB."""
-    value = float(size)
-    for unit in ("bytes", "KiB", "MiB", "GiB", "TiB"):
-        if value < 1024 or unit == "TiB":
-            break
-        value /= 1024
-    return f"{value:,.0f} {unit}" if unit == "bytes" else f"{value:,.1f} {unit}"
+    return format_size(size, ("bytes", "KiB", "MiB", "GiB", "TiB"), grouped=True)

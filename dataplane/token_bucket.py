@@ -16,8 +16,16 @@ class TokenBucket:
             raise ValueError(f"{burst_seconds} s of saved tokens make no sense; 0 or more do")
         self._per_second = per_second
         self._burst_seconds = burst_seconds
-        self._tokens = per_second * burst_seconds
+        self._tokens = self._capacity = per_second * burst_seconds
         self._at = now
+
+    @classmethod
+    def with_capacity(cls, capacity: float, per_second: float, now: float) -> TokenBucket:
+        """Return a full bucket that holds exactly `capacity` tokens."""
+        cls._require(per_second)
+        bucket = cls(per_second, now, burst_seconds=capacity / per_second)
+        bucket._tokens = bucket._capacity = capacity  # The division may have rounded down.
+        return bucket
 
     @property
     def per_second(self) -> float:
@@ -28,7 +36,8 @@ class TokenBucket:
         self._require(per_second)
         self._flow(now)
         self._per_second = per_second
-        self._tokens = min(self._tokens, per_second * self._burst_seconds)
+        self._capacity = per_second * self._burst_seconds
+        self._tokens = min(self._tokens, self._capacity)
 
     def take(self, tokens: float, now: float) -> float:
         """Take `tokens` and return the seconds to wait before using them. `now` must be monotonic."""
@@ -46,10 +55,13 @@ class TokenBucket:
         self._tokens -= tokens
         return True
 
+    def credit(self, tokens: float) -> None:
+        """Add `tokens`, even beyond the bucket's capacity."""
+        self._tokens += tokens
+
     def _flow(self, now: float) -> None:
-        self._tokens = min(
-            self._tokens + max(0.0, now - self._at) * self._per_second, self._per_second * self._burst_seconds
-        )
+        if self._tokens < self._capacity:
+            self._tokens = min(self._tokens + max(0.0, now - self._at) * self._per_second, self._capacity)
         self._at = max(self._at, now)
 
     @staticmethod

@@ -9,7 +9,8 @@ from __future__ import annotations
 from h2.errors import ErrorCodes
 
 from anvil_site.listener.errors import FrameError
-from anvil_site.listener.limits import KIB, Limits, TokenBucket
+from anvil_site.listener.limits import KIB, Limits
+from dataplane.token_bucket import TokenBucket
 
 
 class FloodGuard:
@@ -19,9 +20,11 @@ class FloodGuard:
     """
 
     def __init__(self, limits: Limits, now_seconds: float) -> None:
-        self._control = TokenBucket(limits.control_burst, limits.control_per_second, now_seconds)
-        self._updates = TokenBucket(limits.window_update_burst, limits.window_update_per_second, now_seconds)
-        self._resets = TokenBucket(limits.reset_burst, limits.reset_per_second, now_seconds)
+        self._control = TokenBucket.with_capacity(limits.control_burst, limits.control_per_second, now_seconds)
+        self._updates = TokenBucket.with_capacity(
+            limits.window_update_burst, limits.window_update_per_second, now_seconds
+        )
+        self._resets = TokenBucket.with_capacity(limits.reset_burst, limits.reset_per_second, now_seconds)
         self._credited_bytes = 0
 
     def control(self, now_seconds: float, what: str) -> None:
@@ -34,11 +37,11 @@ class FloodGuard:
 
     def window_update(self, now_seconds: float, sent_bytes: int) -> None:
         """Count a WINDOW_UPDATE. The allowance grows with `sent_bytes`, the total DATA sent on the connection."""
-        self._updates.earn((sent_bytes - self._credited_bytes) / KIB)
+        self._updates.credit((sent_bytes - self._credited_bytes) / KIB)
         self._credited_bytes = sent_bytes
         self._spend(self._updates, now_seconds, "WINDOW_UPDATE frames")
 
     @staticmethod
     def _spend(bucket: TokenBucket, now_seconds: float, what: str) -> None:
-        if not bucket.spend(now_seconds):
+        if not bucket.try_take(1, now_seconds):
             raise FrameError(ErrorCodes.ENHANCE_YOUR_CALM, f"too many {what}")

@@ -1,4 +1,4 @@
-"""The listener's limits and timeouts, and the token bucket used for flood protection."""
+"""The listener's limits and timeouts."""
 
 from __future__ import annotations
 
@@ -151,35 +151,6 @@ class Limits:
 
 
 _TICKS_APART = 10
-
-
-class TokenBucket:
-    """A token bucket that starts with `burst` tokens and refills at `per_second`.
-
-    `spend` returns whether enough tokens were available.
-    """
-
-    __slots__ = ("_burst", "_per_second", "_tokens", "_updated_seconds")
-
-    def __init__(self, burst: float, per_second: float, now_seconds: float) -> None:
-        self._burst = burst
-        self._per_second = per_second
-        self._tokens = float(burst)
-        self._updated_seconds = now_seconds
-
-    def spend(self, now_seconds: float, count: float = 1.0) -> bool:
-        elapsed = now_seconds - self._updated_seconds
-        self._updated_seconds = now_seconds
-        if self._tokens < self._burst:
-            self._tokens = min(self._burst, self._tokens + max(0.0, elapsed) * self._per_second)
-        self._tokens -= count
-        return self._tokens >= 0.0
-
-    def earn(self, count: float) -> None:
-        """Add tokens as credit for useful work, even beyond `burst`."""
-        self._tokens += count
-
-
 _DEFAULTS = Limits()
 RESERVED_DESCRIPTORS = 1024
 """The number of file descriptors per process that are reserved for shards, databases and logs."""

@@ -16,6 +16,7 @@ from anvil_site.backup.progress import Progress
 from anvil_site.backup.target import BackupFailed, Target
 from control.backup_place import BackupPlace
 from control.management.output import FAILED, ControlCommand
+from dataplane.runtime.sizes import format_size
 
 Result = TypeVar("Result")
 
@@ -72,7 +73,7 @@ def place_of(text: str) -> BackupPlace:
 
 def run_with_progress(work: Coroutine[Any, Any, Result], progress: Progress) -> Result:
     """Run `work` in a new event loop and display its progress. Raise `CommandError` on a backup or cluster failure."""
-    from anvil_site.management.verification import progress_line, size_text
+    from anvil_site.management.verification import progress_line
     from dataplane.errors import DomainError
     from dataplane.jobs.leased import LeaseLostError
     from dataplane.transport.base import ShardFailure
@@ -88,7 +89,7 @@ def run_with_progress(work: Coroutine[Any, Any, Result], progress: Progress) -> 
     async def show() -> None:
         while True:
             await asyncio.sleep(PROGRESS_SECONDS)
-            line(f"{progress.rows:,} rows, {progress.blobs:,} blobs, {size_text(progress.bytes)}")
+            line(f"{progress.rows:,} rows, {progress.blobs:,} blobs, {format_size(progress.bytes)}")
 
     line = progress_line()
     try:

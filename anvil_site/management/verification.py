@@ -24,6 +24,7 @@ from dataplane.jobs.verify.blob_proof import BlobProver
 from dataplane.jobs.verify.verdicts import Depth, Finding, Totals
 from dataplane.jobs.verify.verify import VerifiedBucket, Verifier
 from dataplane.metadata.listings.inventory import Inventory
+from dataplane.runtime.sizes import format_size
 from dataplane.shards.inspect import Pace, ShardState
 from dataplane.shards.store_health import FaultReason
 from dataplane.token_bucket import TokenBucket
@@ -164,8 +165,8 @@ class VerifyReport:
         while True:
             await asyncio.sleep(PROGRESS_SECONDS)
             self._progress(
-                f"{totals.objects:,} objects, {totals.uploads:,} uploads, {size_text(totals.bytes)}, "
-                f"{totals.short:,} degraded, {totals.lost:,} lost; {size_text(totals.bytes_read)} read"
+                f"{totals.objects:,} objects, {totals.uploads:,} uploads, {format_size(totals.bytes)}, "
+                f"{totals.short:,} degraded, {totals.lost:,} lost; {format_size(totals.bytes_read)} read"
             )
 
 
@@ -225,11 +226,3 @@ def _summary(totals: Totals) -> dict[str, Any]:
         "profiles": dict(totals.profiles),
         "bytes_read": totals.bytes_read,
     }
-
-
-def size_text(count: float) -> str:
-    for unit in ("B", "KiB", "MiB", "GiB", "TiB"):
-        if count < 1024:
-            return f"{count:.1f} {unit}" if unit != "B" else f"{count:.0f} B"
-        count /= 1024
-    return f"{count:.1f} PiB"

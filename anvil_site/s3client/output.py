@@ -12,17 +12,15 @@ import time
 from typing import Final
 
 from anvil_site.s3client.names import shown
+from dataplane.runtime.sizes import format_size
 
-_UNITS: Final = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
 _LINE_SECONDS: Final = 0.1
 _BAR: Final = 24
 
 
 def readable_size(count: float) -> str:
-    unit = 0
-    while count >= 999.5 and unit < len(_UNITS) - 1:  # so that four digits are never needed
-        count, unit = count / 1024, unit + 1
-    return f"{count:.0f} B" if unit == 0 else f"{count:.1f} {_UNITS[unit]}"
+    """Format a size with at most three digits before the decimal point, so that columns stay aligned."""
+    return format_size(count, threshold=999.5)
 
 
 def bar(done: int, total: int | None, seconds: float) -> str:

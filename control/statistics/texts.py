@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataplane.runtime.sizes import format_size, scale_size
+
 _UNITS = ("bytes", "KB", "MB", "GB", "TB", "PB")
 
 
@@ -11,8 +13,7 @@ def count_text(number: float) -> str:
 
 def size_text(size: float) -> str:
     """Format a size like Django's `filesizeformat`."""
-    size, unit = _scaled(size)
-    return f"{size:,.1f} {_UNITS[unit]}" if unit else f"{size:,.0f} {'byte' if size == 1 else 'bytes'}"
+    return "1 byte" if size == 1 else format_size(size, _UNITS, grouped=True)
 
 
 def seconds_text(seconds: float) -> str:
@@ -30,14 +31,5 @@ def short_count(number: float) -> str:
 
 
 def short_size(size: float) -> str:
-    size, unit = _scaled(size)
-    return f"{round(size, 1):g} {_UNITS[unit] if unit else 'B'}"
-
-
-def _scaled(size: float) -> tuple[float, int]:
-    """Scale a size to the largest unit that fits, and return the value and the unit's index in `_UNITS`."""
-    unit = 0
-    while size >= 1024 and unit < len(_UNITS) - 1:
-        size /= 1024
-        unit += 1
-    return size, unit
+    value, unit = scale_size(size, ("B", *_UNITS[1:]))
+    return f"{round(value, 1):g} {unit}"

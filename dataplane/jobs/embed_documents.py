@@ -21,10 +21,11 @@ from dataplane.metadata.tasks.kinds import TaskKind as Kind
 from dataplane.metadata.tasks.task_enqueue import NewTask
 from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.metadata.vectors.values import NewVector, Wanted
+from dataplane.runtime.backoff import Backoff
 from dataplane.search.document_vectors import DocumentVectors, of_object, written_of
 from dataplane.search.embeddings import TEXTS_AT_ONCE, Embedder, EmbeddingsUnavailable, TextRefused, check
 from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, Payload, PeriodicJob, Postponed, TaskKind
-from dataplane.tasks.rules import Backoff, RetryPolicy
+from dataplane.tasks.rules import RetryPolicy
 
 logger = logging.getLogger(__name__)
 
@@ -32,7 +33,7 @@ NAME: Final = "embeddings"
 EVERY_SECONDS: Final = 2.0
 AT_ONCE: Final = 256
 """The number of documents per task."""
-REST: Final = Backoff(first_seconds=1.0, factor=2.0, most_seconds=300.0)
+REST: Final = Backoff(first_seconds=1.0, factor=2.0, max_seconds=300.0)
 """The backoff that applies to all tasks while the embedding server is unavailable."""
 
 

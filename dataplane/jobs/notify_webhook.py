@@ -15,13 +15,14 @@ from dataplane import metrics
 from dataplane.clock import SYSTEM_CLOCK, Clock
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
 from dataplane.notifications.messages import SIGNATURE_HEADER, message_body, signature
+from dataplane.runtime.backoff import Backoff
 from dataplane.tasks.registry import FailedWithPriority, Payload, TaskKind
-from dataplane.tasks.rules import Backoff, RetryPolicy
+from dataplane.tasks.rules import RetryPolicy
 from dataplane.transport.http_call import HttpCall, Unreached
 
 CONCURRENCY = 16
 TIMEOUT_SECONDS = 10.0
-RETRY = RetryPolicy(Backoff(first_seconds=1.0, factor=3.0, most_seconds=3600.0), max_attempts=36)
+RETRY = RetryPolicy(Backoff(first_seconds=1.0, factor=3.0, max_seconds=3600.0), max_attempts=36)
 """The retry policy. The delay grows to one hour, and all attempts together take a little over a day."""
 
 REST_FACTOR = 10.0

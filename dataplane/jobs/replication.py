@@ -19,12 +19,13 @@ from dataplane.metadata.tasks.kinds import JournalEvent, JournalKind
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
 from dataplane.metadata.tasks.task_enqueue import NewTask
 from dataplane.metadata.versions.in_place import REPLICATED_CHANGES
+from dataplane.runtime.backoff import Backoff
 from dataplane.tasks.registry import Payload, PeriodicJob, TaskKind
-from dataplane.tasks.rules import Backoff, RetryPolicy
+from dataplane.tasks.rules import RetryPolicy
 
 NAME = "replication"
 CONCURRENCY = 8
-RETRY = RetryPolicy(Backoff(first_seconds=1.0, factor=3.0, most_seconds=900.0), max_attempts=700)
+RETRY = RetryPolicy(Backoff(first_seconds=1.0, factor=3.0, max_seconds=900.0), max_attempts=700)
 """The retry policy, which lasts a week. A destination that recovers is retried within 15 minutes."""
 LONGEST_SECONDS = 86_400.0
 """The limit for one attempt. Large objects take a long time on slow links."""

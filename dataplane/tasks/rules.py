@@ -2,29 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-
-@dataclass(frozen=True, slots=True)
-class Backoff:
-    """An exponential backoff that starts at `first_seconds`, grows by `factor` and is capped at `most_seconds`."""
-
-    first_seconds: float = 1.0
-    factor: float = 3.0
-    most_seconds: float = 3600.0
-
-    def delay_seconds(self, attempts: int, chance: float) -> float:
-        """Return the delay after attempt number `attempts`, counted from 1, has failed.
-
-        The random value `chance` in [0, 1) shortens it by up to a quarter, so that tasks that failed together do not
-        retry together.
-        """
-        if attempts < 1 or not 0 <= chance < 1:
-            raise ValueError(f"attempts = {attempts}, chance = {chance}: at least 1 and within [0, 1) are meant")
-        # The exponent is bounded so that a task that failed for years overflows nothing.
-        whole = self.first_seconds * self.factor ** min(attempts - 1, 64)
-        return min(whole, self.most_seconds) * (1 - chance / 4)
-
+from dataplane.runtime.backoff import Backoff
 
 HOPELESS_ATTEMPTS = 10
 """The maximum number of attempts for a task whose error a retry cannot fix."""
@@ -37,7 +17,7 @@ class RetryPolicy:
     If `max_attempts` is None, the task is retried indefinitely, because giving up would lose required work.
     """
 
-    backoff: Backoff = Backoff()
+    backoff: Backoff = field(default_factory=Backoff)
     max_attempts: int | None = 10
 
     def after_failure(self, attempts: int, chance: float, *, hopeless: bool = False) -> float | None:
@@ -97,6 +77,6 @@ class Pacing:
         if claimed:
             self._wait_seconds = 0.0
         else:
-            doubled = self._wait_seconds * 2
-            self._wait_seconds = min(max(doubled, self.shortest_seconds), self.longest_seconds)
+            backoff = Backoff(self.shortest_seconds, factor=2.0, max_seconds=self.longest_seconds)
+            self._wait_seconds = backoff.next_seconds(self._wait_seconds)
         return self._wait_seconds

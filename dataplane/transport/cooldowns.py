@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 
+from dataplane.runtime.backoff import Backoff
+
 FIRST_SECONDS = 1.0
 MOST_SECONDS = 30.0
 """The maximum cooldown, which bounds how long a recovered resource stays unused."""
+_BACKOFF = Backoff(first_seconds=FIRST_SECONDS, factor=2.0, max_seconds=MOST_SECONDS)
 
 
 class Cooldowns:
@@ -20,7 +23,7 @@ class Cooldowns:
         """Start a cooldown that is twice as long as the last one. Failures during a cooldown are ignored."""
         until, lasted = self._failed.get(name, (now, 0.0))
         if until <= now:
-            lasting = min(MOST_SECONDS, max(FIRST_SECONDS, 2 * lasted))
+            lasting = _BACKOFF.next_seconds(lasted)
             self._failed[name] = (now + lasting, lasting)
 
     def work(self, name: Hashable) -> None:

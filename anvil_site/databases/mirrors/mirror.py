@@ -24,6 +24,7 @@ from anvil_site.databases.mirrors.programs import Program, ProgramFailed
 from anvil_site.databases.mirrors.status import MirrorState, MirrorStatus
 from anvil_site.drive_calls import DriveTimeout, describe, on_drive
 from dataplane.drive_thread import start_drive_call
+from dataplane.runtime.backoff import Backoff
 
 MIN_WAL_BYTES = 128 << 20
 """A new base backup is taken when the WAL since the last one exceeds both this and the size of that backup."""
@@ -32,7 +33,7 @@ STALL_SECONDS = 4.0
 REPLACE_AFTER_SECONDS = 20.0
 """How long a mirror may make no progress before another store gets one."""
 _LOOK_SECONDS = 1.0
-_MAX_RETRY_SECONDS = 30.0
+_RETRY_BACKOFF = Backoff(first_seconds=0.5, factor=2.0, max_seconds=30.0)
 _STREAM_IS_BROKEN = ("has already been removed", "is ahead of the WAL flush position", "has incorrect size")
 
 
@@ -262,8 +263,8 @@ class _Retry:
         return time.monotonic() >= self._due_at
 
     def failed(self) -> None:
-        self._due_at = time.monotonic() + min(0.5 * 2 ** min(self.failures, 10), _MAX_RETRY_SECONDS)
         self.failures += 1
+        self._due_at = time.monotonic() + _RETRY_BACKOFF.delay_seconds(self.failures)
 
 
 def _look_at(files: MirrorDirectory) -> _Files:

@@ -29,6 +29,7 @@ from anvil_site.drive_calls import describe, on_drive
 from anvil_site.layout import Layout
 from dataplane.drive_thread import start_drive_call
 from dataplane.failpoints import hit
+from dataplane.runtime.backoff import Backoff
 
 logger = logging.getLogger(__name__)
 
@@ -38,7 +39,7 @@ _IDLE_SECONDS = 4.0
 """The interval at which the server is polled while it writes no WAL."""
 _SIZE_SECONDS = 30.0
 _SLACK_BYTES = 64 << 20
-_MAX_COOLDOWN_SECONDS = 600.0
+_COOLDOWN = Backoff(first_seconds=2.0, factor=2.0, max_seconds=600.0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -258,7 +259,7 @@ class MirrorSet:
 
     def _note_fault(self, store: Path, reason: str) -> None:
         earlier = self._faults.get(store)
-        seconds = min(earlier.cooldown_seconds * 2, _MAX_COOLDOWN_SECONDS) if earlier else 2.0
+        seconds = _COOLDOWN.next_seconds(earlier.cooldown_seconds if earlier else 0.0)
         self._faults[store] = _Fault(reason, seconds, time.monotonic() + seconds)
 
     def _arrange(self, placement: Placement) -> None:

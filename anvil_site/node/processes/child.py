@@ -11,9 +11,9 @@ from collections.abc import Mapping, Sequence
 
 from anvil_site.child_process import before_exec
 from anvil_site.process_statistics import zombie_status
+from dataplane.runtime.backoff import Backoff
 
-_FIRST_BACKOFF_SECONDS = 0.1
-_LONGEST_BACKOFF_SECONDS = 10.0
+_RESTART_BACKOFF = Backoff(first_seconds=0.1, factor=2.0, max_seconds=10.0)
 _HEALTHY_AFTER_SECONDS = 60.0
 """The uptime after which a child's restart backoff is reset."""
 _THREADS_END_SECONDS = 1.0
@@ -90,7 +90,7 @@ class Child:
         if lived_seconds >= _HEALTHY_AFTER_SECONDS:
             self._backoff_seconds = 0.0
         self.restart_at = time.monotonic() + self._backoff_seconds
-        self._backoff_seconds = min(max(_FIRST_BACKOFF_SECONDS, self._backoff_seconds * 2), _LONGEST_BACKOFF_SECONDS)
+        self._backoff_seconds = _RESTART_BACKOFF.next_seconds(self._backoff_seconds)
         return status
 
     def send(self, sign: signal.Signals) -> None:

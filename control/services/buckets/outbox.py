@@ -13,11 +13,12 @@ from control.deployment import RegionalSide
 from control.models import OutboxEntry, OutboxKind
 from control.services.buckets import bucket_phases
 from dataplane.errors import OperationAborted
+from dataplane.runtime.backoff import Backoff
 
 logger = logging.getLogger(__name__)
 
 BATCH_LIMIT = 100
-LONGEST_DELAY_SECONDS = 300
+_RETRY_BACKOFF = Backoff(first_seconds=2.0, factor=2.0, max_seconds=300.0)
 CLAIM = timedelta(seconds=60)
 """The time for which other background processes skip a claimed entry."""
 
@@ -70,7 +71,7 @@ def _finish(entry: OutboxEntry, regional: RegionalSide) -> None:
 
 def _postpone(entry: OutboxEntry, error: Exception) -> None:
     attempts = entry.attempts + 1
-    delay_seconds = min(2**attempts, LONGEST_DELAY_SECONDS)
+    delay_seconds = _RETRY_BACKOFF.delay_seconds(attempts)
     logger.warning(
         "Outbox entry failed",
         extra={"entry": entry.pk, "kind": entry.kind, "bucket": entry.bucket.name, "attempts": attempts},

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from dataplane.runtime.backoff import Backoff
 from dataplane.tasks.registry import Payload, TaskKind
-from dataplane.tasks.rules import Backoff, RetryPolicy
+from dataplane.tasks.rules import RetryPolicy
 
 KIND = "DeleteBucket"
 UPLOADS_AT_ONCE = 100

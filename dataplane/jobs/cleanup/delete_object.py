@@ -9,8 +9,9 @@ from dataplane import metrics
 from dataplane.contracts import BlobRecord
 from dataplane.failpoints import hit
 from dataplane.objects.metadata_port import ReleasedBlobs
+from dataplane.runtime.backoff import Backoff
 from dataplane.tasks.registry import Payload, Postponed, TaskKind
-from dataplane.tasks.rules import Backoff, RetryPolicy
+from dataplane.tasks.rules import RetryPolicy
 from dataplane.transport.base import ShardTransport
 
 KIND = "DeleteObject"

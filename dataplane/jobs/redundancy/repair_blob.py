@@ -21,11 +21,12 @@ from dataplane.erasure.stripes import Stripes
 from dataplane.failpoints import hit
 from dataplane.jobs.redundancy.repair_plan import RepairPlan, Unmet, plan_repair
 from dataplane.jobs.redundancy.throttle import Throttle
+from dataplane.runtime.backoff import Backoff
 from dataplane.shards.fragments import TooFewFragmentsError
 from dataplane.shards.inspect import ShardFinding, ShardState, inspect_shard
 from dataplane.shards.rebuild import rebuild_shards
 from dataplane.tasks.registry import FailedWithPriority, Payload, TaskKind
-from dataplane.tasks.rules import Backoff, RetryPolicy
+from dataplane.tasks.rules import RetryPolicy
 from dataplane.transport.base import ShardTransport, StoreHasNoRoom
 
 logger = logging.getLogger(__name__)
@@ -90,7 +91,7 @@ class RepairBlob:
         return TaskKind(
             KIND,
             self.run,
-            retry=RetryPolicy(Backoff(first_seconds=2.0, factor=2.0, most_seconds=600.0), max_attempts=None),
+            retry=RetryPolicy(Backoff(first_seconds=2.0, factor=2.0, max_seconds=600.0), max_attempts=None),
             concurrency=CONCURRENCY,
             longest_seconds=self._longest_seconds,
             wanted=lambda: self.wanted,

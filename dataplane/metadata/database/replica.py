@@ -22,6 +22,7 @@ from dataplane.errors import DomainError
 from dataplane.metadata.database.patient_connection import PatientConnection
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import statement
+from dataplane.runtime.backoff import Backoff
 
 logger = logging.getLogger(__name__)
 
@@ -32,7 +33,7 @@ CONNECT_SECONDS: Final = 2
 LOOKS: Final = (0.0, 0.001, 0.002, 0.004, 0.008, 0.016)
 """The delay in seconds before each check of whether the replica has caught up."""
 SHORTEST_REST_SECONDS: Final = 1.0
-LONGEST_REST_SECONDS: Final = 30.0
+_BACKOFF: Final = Backoff(first_seconds=SHORTEST_REST_SECONDS, factor=2.0, max_seconds=30.0)
 
 _WRITTEN = statement(
     """
@@ -89,7 +90,7 @@ class _Replica:
         if monotonic() < self._rests_until:
             return  # another read met the same trouble
         self._rests_until = monotonic() + self._rest_seconds
-        self._rest_seconds = min(2 * self._rest_seconds, LONGEST_REST_SECONDS)
+        self._rest_seconds = _BACKOFF.next_seconds(self._rest_seconds)
         if trouble != self._trouble:
             self._trouble = trouble
             logger.warning("The replica is not used for now: the primary answers", extra={"reason": trouble})

@@ -66,3 +66,14 @@ def test_a_rate_is_more_than_nothing(rate: float) -> None:
 def test_tokens_are_not_given_back() -> None:
     with pytest.raises(ValueError, match="cannot be taken"):
         TokenBucket(1, 0.0).take(-1, 0.0)
+
+
+def test_the_capacity_is_exact_and_refills_do_not_exceed_it() -> None:
+    bucket = TokenBucket.with_capacity(1, 49, 0.0)  # 1 / 49 * 49 is less than 1 in floating point.
+    assert [bucket.try_take(1, now) for now in (0, 0, 1000, 1000)] == [True, False, True, False]
+
+
+def test_credit_can_exceed_the_capacity() -> None:
+    bucket = TokenBucket(1, 0.0)
+    bucket.credit(5)
+    assert [bucket.try_take(1, 10.0) for _ in range(7)] == [True] * 6 + [False]

@@ -5,24 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dataplane.tasks.registry import PeriodicJob, Registry, TaskKind
-from dataplane.tasks.rules import Backoff, Hold, Pacing, RetryPolicy
-
-
-def test_waits_grow_up_to_the_most() -> None:
-    backoff = Backoff(first_seconds=1.0, factor=3.0, most_seconds=20.0)
-    assert [backoff.delay_seconds(n, 0.0) for n in (1, 2, 3, 4, 5)] == [1.0, 3.0, 9.0, 20.0, 20.0]
-    assert backoff.delay_seconds(10_000, 0.0) == 20.0
-
-
-def test_chance_takes_at_most_a_quarter_off() -> None:
-    backoff = Backoff(first_seconds=8.0)
-    assert backoff.delay_seconds(1, 0.999) == pytest.approx(6.0, abs=0.01)
-
-
-@pytest.mark.parametrize(("attempts", "chance"), [(0, 0.0), (1, 1.0), (1, -0.1)])
-def test_nonsense_is_refused(attempts: int, chance: float) -> None:
-    with pytest.raises(ValueError, match="are meant"):
-        Backoff().delay_seconds(attempts, chance)
+from dataplane.tasks.rules import Hold, Pacing, RetryPolicy
 
 
 def test_a_task_dies_after_its_last_attempt_or_never() -> None:
