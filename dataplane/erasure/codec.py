@@ -7,7 +7,7 @@ pyeclib prefixes each fragment with an 80-byte header that depends only on the p
 header is not stored; decoding regenerates it by encoding zeros of the same length. If all data fragments are available,
 they are simply concatenated.
 
-Coding holds the GIL for about 0.1 ms per MiB and runs directly on the event loop.
+Coding holds the GIL for less than a millisecond per MiB and runs directly on the event loop.
 """
 
 from __future__ import annotations
@@ -18,7 +18,6 @@ from functools import lru_cache
 from pyeclib.ec_iface import ECDriver
 
 from dataplane.contracts import Profile
-from dataplane.erasure.parity import Parity, parity_coder
 from dataplane.erasure.profile import MAX_SHARDS
 
 PYECLIB_HEADER_BYTES = 80
@@ -26,8 +25,6 @@ PYECLIB_HEADER_BYTES = 80
 MAX_CACHED_PROFILES = 32
 MAX_CACHED_HEADERS = 256
 """The size of the header cache, which has one entry per profile and segment length. Full segments share one."""
-
-_SAMPLE = bytes(range(256)) * 8 * MAX_SHARDS
 
 Fragment = bytes | bytearray | memoryview
 
@@ -43,16 +40,6 @@ class Codec:
         self._driver = (
             ECDriver(k=profile.k, m=profile.m, ec_type="isa_l_rs_cauchy", chksum_type="none") if profile.m else None
         )
-        self._parity = self._checked(parity_coder(profile))
-
-    def _checked(self, parity: Parity | None) -> Parity | None:
-        """Return `parity` if its output matches pyeclib's on a sample, otherwise None."""
-        if parity is None:
-            return None
-        size = len(_SAMPLE) // self.profile.k
-        data = _SAMPLE[: size * self.profile.k]
-        made = b"".join(self._encode_by_driver(data, size)[self.profile.k :])
-        return parity if parity(data, size) == made else None
 
     def encode(self, segment: bytes) -> list[memoryview]:
         """Encode a segment into k + m fragments of ceil(len / k) bytes. The first k form the padded segment."""
@@ -64,17 +51,6 @@ class Codec:
         if self._driver is None:
             padded = memoryview(segment.ljust(size * self.profile.k, b"\0"))
             return [padded[i * size : (i + 1) * size] for i in range(self.profile.k)]
-        if self._parity is not None:
-            data = segment.ljust(size * self.profile.k, b"\0")  # itself where nothing is missing
-            return [
-                memoryview(whole)[start : start + size]
-                for whole in (data, self._parity(data, size))
-                for start in range(0, len(whole), size)
-            ]
-        return self._encode_by_driver(segment, size)
-
-    def _encode_by_driver(self, segment: bytes, size: int) -> list[memoryview]:
-        assert self._driver is not None, "there is parity to make"
         fragments = self._driver.encode(segment)
         if len(fragments) != self.profile.shards or any(len(f) != PYECLIB_HEADER_BYTES + size for f in fragments):
             raise RuntimeError(f"pyeclib coded {len(segment)} bytes by {self.profile} into an unknown shape")

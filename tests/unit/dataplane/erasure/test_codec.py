@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import itertools
 import random
 
@@ -42,6 +43,21 @@ def test_data_fragments_are_the_segment_itself() -> None:
     assert b"".join(fragments[:4]) == segment
     assert not codec_for(Profile(4, 2)).missing_data([0, 1, 2, 3])
     assert codec_for(Profile(4, 2)).missing_data([0, 1, 2, 4])
+
+
+@pytest.mark.parametrize(
+    ("profile", "digest"),
+    [
+        (Profile(1, 1), "7cd96d9d94feb79338eb81009744fff4"),
+        (Profile(2, 1), "f74d1f277f5a04022546680da1c4cbe8"),
+        (Profile(4, 2), "4501827193b6e46bc18b28b8dc01c688"),
+        (Profile(8, 3), "a760127d9d23d67e638c89465eeedfb9"),
+    ],
+    ids=str,
+)
+def test_fragments_match_those_that_earlier_versions_stored(profile: Profile, digest: str) -> None:
+    fragments = codec_for(profile).encode(hashlib.shake_128(b"segment").digest(65_537))
+    assert hashlib.sha256(b"".join(fragments)).hexdigest().startswith(digest)
 
 
 def test_a_mirror_is_a_whole_copy() -> None:
