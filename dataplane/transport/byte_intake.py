@@ -2,18 +2,10 @@
 
 from __future__ import annotations
 
-import ctypes
-from collections.abc import Callable
-
 from dataplane.transport.base import Buffer
 
 READ_AHEAD_BYTES = 8 << 10
 """The size of the read-ahead buffer, which holds many shard requests with their headers."""
-
-_blank: Callable[[None, int], bytearray] = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_char_p, ctypes.c_ssize_t)(
-    ("PyByteArray_FromStringAndSize", ctypes.pythonapi)
-)
-"""An allocator of uninitialized bytearrays. Zeroing takes a third as long as receiving the same amount."""
 
 
 class ByteIntake:
@@ -47,7 +39,7 @@ class ByteIntake:
         if count <= there:
             return True
         if count > READ_AHEAD_BYTES:
-            large = self._large = _blank(None, count)
+            large = self._large = bytearray(count)
             large[:there] = self._view[self._start : self._end]
             self._filled = there
             self._start = self._end = 0
