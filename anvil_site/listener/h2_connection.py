@@ -7,12 +7,11 @@ general-purpose library in these ways:
 - The caller enforces the limit on concurrent streams and each request's Content-Length.
 - The connection window is replenished on receipt and a stream's window on consumption, so a stalled stream blocks only
   itself. A stream's window stays small until its body is read, so waiting requests use little memory.
-- A header block that is identical to an earlier one is not decoded again.
+- A header list that repeats an earlier one is not validated and parsed again.
 """
 
 from __future__ import annotations
 
-import re
 import struct
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
@@ -69,9 +68,6 @@ HEADER_TABLE_SIZE, ENABLE_PUSH, MAX_CONCURRENT_STREAMS, INITIAL_WINDOW_SIZE, MAX
     range(1, 7)
 )
 _PRIORITY = 0x20
-_ID_BYTES: Final = 16
-_ID_FIELD: Final = b"\0" + bytes((len(REQUEST_ID),)) + REQUEST_ID + bytes((_ID_BYTES,))
-_PLAIN = re.compile(rb"[!-~]+\Z").match
 _frame_header = struct.Struct(">HBBBI").pack
 _short_frame_header = struct.Struct(">xHBBI").pack
 _setting = struct.Struct(">HI")
@@ -160,9 +156,8 @@ class ServerConnection:
         self._block = bytearray()
         """The incomplete header block. `_block_begin` holds the flags and stream id of its HEADERS frame."""
         self._block_begin = (0, 0)
-        self._heads: dict[bytes, RequestHead] = {}
-        """A cache of parsed request heads by encoded block, which is valid until the HPACK table changes."""
-        self._heads_table = -1
+        self._heads: dict[tuple[tuple[bytes, bytes], ...], RequestHead] = {}
+        """A cache of parsed request heads, keyed by the decoded headers without a trailing request id."""
         self._given_up: dict[int, None] = {}
         self._peer_window = DEFAULT_WINDOW
         self.max_outbound_frame_size = DEFAULT_FRAME_BYTES
@@ -320,31 +315,28 @@ class ServerConnection:
         return TrailersReceived(stream_id, headers)
 
     def _head_of(self, block: bytes) -> RequestHead | MalformedRequest:
-        """Parse a request's header block, or return it from the cache. gRPC clients repeat identical blocks, except for
-        the request id that Anvil's client appends.
+        """Decode and parse a request's header block.
+
+        gRPC clients repeat the same headers, except for the request id that Anvil's client appends, so parsed heads are
+        cached. An alphanumeric id is always a valid header value; any other id is validated with the other headers.
         """
-        decoder, heads = self._decoder, self._heads
-        if self._heads_table != decoder.table_changes:
-            heads.clear()
-            self._heads_table = decoder.table_changes
-        same, request_id = _without_request_id(block)
-        known = heads.get(same)
-        if known is not None:
-            return RequestHead(*known[:-1], request_id) if request_id else known
         headers = self._decode(block)
-        if not request_id or headers[-1] != (REQUEST_ID, request_id):
-            same, request_id = block, b""
+        request_id = b""
+        if headers and headers[-1][0] == REQUEST_ID and headers[-1][1].isalnum():
+            request_id = headers.pop()[1]
+        key = tuple(headers)
+        cached = self._heads.get(key)
         try:
-            head = parse_request_head(headers[:-1] if request_id else headers)
+            head = cached or parse_request_head(headers)
         except MalformedRequest as error:
             return error
         limits = self._limits
-        if decoder.list_bytes > limits.header_bytes or len(head.headers) + bool(request_id) > limits.header_count:
+        if self._decoder.list_bytes > limits.header_bytes or len(head.headers) + bool(request_id) > limits.header_count:
             return oversized(head, limits)
-        if self._heads_table == decoder.table_changes:
-            if len(heads) >= HEADS_REMEMBERED:
-                heads.clear()
-            heads[same] = head
+        if cached is None:
+            if len(self._heads) >= HEADS_REMEMBERED:
+                self._heads.clear()
+            self._heads[key] = head
         return head._replace(request_id=request_id) if request_id else head
 
     def _decode(self, block: bytes) -> Headers:
@@ -551,16 +543,6 @@ class ServerConnection:
 
     def is_closed(self, stream_id: int) -> bool:
         return stream_id not in self.streams
-
-
-def _without_request_id(block: bytes) -> tuple[bytes, bytes]:
-    """Split a trailing request id, encoded as a literal by gRPC core, from a header block.
-
-    Return the rest of the block and the id, which is empty if there is none.
-    """
-    if block[-_ID_BYTES - len(_ID_FIELD) : -_ID_BYTES] == _ID_FIELD and _PLAIN(block, len(block) - _ID_BYTES):
-        return block[: -_ID_BYTES - len(_ID_FIELD)], block[-_ID_BYTES:]
-    return block, b""
 
 
 def _without_padding(flags: int, raw: bytes | memoryview) -> tuple[int, int]:

@@ -113,8 +113,6 @@ def _string(data: bytes, position: int) -> tuple[bytes, int]:
 class HeaderDecoder(Decoder):
     """A replacement for `hpack.Decoder` that returns headers as plain pairs of bytes."""
 
-    table_changes = 0
-    """The number of changes to the dynamic table. While it is constant, a block always decodes to the same headers."""
     list_bytes = 0
     """The size of the last decoded header list, as SETTINGS_MAX_HEADER_LIST_SIZE counts it."""
 
@@ -141,7 +139,6 @@ class HeaderDecoder(Decoder):
                 if size > self.max_allowed_table_size:
                     raise HPACKDecodingError(f"a table of {size} bytes is larger than allowed")
                 self.header_table_size = size
-                self.table_changes += 1
                 continue
             else:
                 index, position = _integer(data, position, 0x3F if first & 0x40 else 0x0F)
@@ -153,7 +150,6 @@ class HeaderDecoder(Decoder):
                 header = (name, value)
                 if first & 0x40:
                     table.add(name, value)
-                    self.table_changes += 1
             headers.append(header)
             left_bytes -= len(header[0]) + len(header[1]) + ENTRY_OVERHEAD_BYTES
             if left_bytes < 0:
