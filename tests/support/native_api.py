@@ -13,7 +13,6 @@ import pytest
 
 from dataplane.clock import SYSTEM_CLOCK
 from dataplane.contracts import DocumentKind, Grant
-from dataplane.native.interceptors import native_interceptors
 from dataplane.native.services import NativeService, native_services
 from dataplane.native.v1 import (
     auth_pb2_grpc,
@@ -35,6 +34,7 @@ from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.doubles.memory_permissions import MemoryPermissions
 from tests.support.doubles.memory_searches import MemorySearches
 from tests.support.gateway import gateway_over
+from tests.support.grpc_servers import ServeGrpc, serve_with_anvil
 
 SECRET = "a secret of more than thirty-two bytes"
 
@@ -112,19 +112,14 @@ class NativeApi:
 
 @asynccontextmanager
 async def native_api(
-    folder: Path, settings: GatewaySettings | None = None, permissions: MemoryPermissions | None = None
+    folder: Path,
+    serve_grpc: ServeGrpc = serve_with_anvil,
+    settings: GatewaySettings | None = None,
+    permissions: MemoryPermissions | None = None,
 ) -> AsyncIterator[NativeApi]:
     api = NativeApi()
-    server = grpc.aio.server(interceptors=native_interceptors())
-    for service in api.services(settings, permissions):
-        service.add_to(server)
-    server.add_insecure_port(f"unix:{folder}/grpc")
-    await server.start()
-    try:
-        async with grpc.aio.insecure_channel(f"unix:{folder}/grpc") as api.channel:
-            yield api
-    finally:
-        await server.stop(None)
+    async with serve_grpc(folder, api.services(settings, permissions)) as api.channel:
+        yield api
 
 
 async def refused(call: Any) -> tuple[grpc.StatusCode, str]:

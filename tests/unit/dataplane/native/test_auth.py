@@ -15,10 +15,10 @@ from prometheus_client import REGISTRY
 
 from dataplane.access.tokens import verify_token, write_scope
 from dataplane.contracts import Grant
-from dataplane.native.interceptors import native_interceptors
 from dataplane.native.services import NativeService, native_services
 from dataplane.native.v1 import auth_pb2, auth_pb2_grpc
 from tests.support.doubles.memory_directory import MemoryDirectory
+from tests.support.grpc_servers import ServeGrpc
 
 SECRET = "a secret of more than thirty-two bytes"
 NOW = datetime(2026, 5, 24, 12, 0, tzinfo=UTC)
@@ -75,15 +75,10 @@ def directory() -> MemoryDirectory:
 
 
 @pytest.fixture
-async def channel(directory: MemoryDirectory, tmp_path: Path) -> AsyncIterator[grpc.aio.Channel]:
-    server = grpc.aio.server(interceptors=native_interceptors())
-    for service in [*native_services(directory, SECRET, StoppedClock()), NativeService("faulty", Faulty().add_to)]:
-        service.add_to(server)
-    server.add_insecure_port(f"unix:{tmp_path}/grpc")
-    await server.start()
-    async with grpc.aio.insecure_channel(f"unix:{tmp_path}/grpc") as channel:
+async def channel(directory: MemoryDirectory, tmp_path: Path, serve_grpc: ServeGrpc) -> AsyncIterator[grpc.aio.Channel]:
+    services = [*native_services(directory, SECRET, StoppedClock()), NativeService("faulty", Faulty().add_to)]
+    async with serve_grpc(tmp_path, services) as channel:
         yield channel
-    await server.stop(None)
 
 
 @pytest.fixture

@@ -12,14 +12,15 @@ import pytest
 from dataplane.contracts import Grant
 from dataplane.native.v1 import auth_pb2
 from dataplane.native.v1 import buckets_pb2 as messages
+from tests.support.grpc_servers import ServeGrpc
 from tests.support.native_api import Client, NativeApi, native_api, refused
 
 Code = grpc.StatusCode
 
 
 @pytest.fixture
-async def api(tmp_path: Path) -> AsyncIterator[NativeApi]:
-    async with native_api(tmp_path) as api:
+async def api(tmp_path: Path, serve_grpc: ServeGrpc) -> AsyncIterator[NativeApi]:
+    async with native_api(tmp_path, serve_grpc) as api:
         yield api
 
 

@@ -15,6 +15,7 @@ from dataplane.contracts import CompletedPart, Grant, ObjectAttributes, ObjectVe
 from dataplane.native.v1 import auth_pb2, links_pb2
 from dataplane.native.v1 import objects_pb2 as messages
 from dataplane.objects.whole_body import WholeBody
+from tests.support.grpc_servers import ServeGrpc
 from tests.support.native_api import Client, NativeApi, native_api, refused
 
 Code = grpc.StatusCode
@@ -23,8 +24,8 @@ LARGE = bytes(range(256)) * (3 * MIB // 256) + b"end"
 
 
 @pytest.fixture
-async def api(tmp_path: Path) -> AsyncIterator[NativeApi]:
-    async with native_api(tmp_path) as api:
+async def api(tmp_path: Path, serve_grpc: ServeGrpc) -> AsyncIterator[NativeApi]:
+    async with native_api(tmp_path, serve_grpc) as api:
         yield api
 
 
@@ -145,6 +146,7 @@ async def test_reads_that_are_refused(
     ],
 )
 async def test_puts_that_are_refused(api: NativeApi, header: dict[str, Any], reason: str) -> None:
+    header = dict(header)
     key = header.pop("key", "a")
     assert await refused(api.client().PutObject(put(key, b"data", **header))) == (Code.INVALID_ARGUMENT, reason)
     assert await refused(api.client().HeadObject(messages.HeadObjectRequest(bucket="photos", key="a"))) == (

@@ -15,6 +15,7 @@ from google.protobuf.message_factory import GetMessageClass
 
 import dataplane.native.v1
 from dataplane.native.v1 import leases_pb2, objects_pb2, search_pb2, streams_pb2, uploads_pb2
+from tests.support.grpc_servers import ServeGrpc
 from tests.support.native_api import NativeApi, native_api
 from tests.support.native_requests import FILES, METHODS, request_of
 
@@ -61,8 +62,8 @@ async def outcome(api: NativeApi, app: str, name: str, upload_id: str) -> tuple[
 
 
 @pytest.fixture
-async def api(tmp_path: Path) -> AsyncIterator[NativeApi]:
-    async with native_api(tmp_path) as api:
+async def api(tmp_path: Path, serve_grpc: ServeGrpc) -> AsyncIterator[NativeApi]:
+    async with native_api(tmp_path, serve_grpc) as api:
         yield api
 
 

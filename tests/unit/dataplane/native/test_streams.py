@@ -14,6 +14,7 @@ from dataplane.contracts import Grant, Versioning
 from dataplane.native import stream_records
 from dataplane.native.v1 import objects_pb2
 from dataplane.native.v1 import streams_pb2 as messages
+from tests.support.grpc_servers import ServeGrpc
 from tests.support.native_api import Client, NativeApi, native_api, refused
 
 Code = grpc.StatusCode
@@ -21,8 +22,8 @@ SEALED = (Code.FAILED_PRECONDITION, "StreamSealed")
 
 
 @pytest.fixture
-async def api(tmp_path: Path) -> AsyncIterator[NativeApi]:
-    async with native_api(tmp_path) as api:
+async def api(tmp_path: Path, serve_grpc: ServeGrpc) -> AsyncIterator[NativeApi]:
+    async with native_api(tmp_path, serve_grpc) as api:
         yield api
 
 

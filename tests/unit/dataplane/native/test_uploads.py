@@ -11,14 +11,15 @@ import pytest
 
 from dataplane.native.v1 import objects_pb2
 from dataplane.native.v1 import uploads_pb2 as messages
+from tests.support.grpc_servers import ServeGrpc
 from tests.support.native_api import NativeApi, native_api, refused
 
 Code = grpc.StatusCode
 
 
 @pytest.fixture
-async def api(tmp_path: Path) -> AsyncIterator[NativeApi]:
-    async with native_api(tmp_path) as api:
+async def api(tmp_path: Path, serve_grpc: ServeGrpc) -> AsyncIterator[NativeApi]:
+    async with native_api(tmp_path, serve_grpc) as api:
         yield api
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -18,8 +19,8 @@ from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.native.authorizer import Wanted as WantedCall
 from dataplane.native.authorizer import Watchable
 from dataplane.native.callers import Callers
-from dataplane.native.interceptors import native_interceptors
 from dataplane.native.servicers.watch import WatchServicer
+from dataplane.native.services import NativeService
 from dataplane.native.v1 import watch_pb2_grpc
 from dataplane.native.v1.watch_pb2 import WatchRequest, WatchResponse
 from dataplane.pages import ListedObject, ObjectPage
@@ -28,6 +29,7 @@ from dataplane.watch import watches as watches_module
 from dataplane.watch.watches import Watches
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_journal import BUCKETS, START, MemoryJournal
+from tests.support.grpc_servers import ServeGrpc
 from tests.support.waiting import until
 
 BUCKET = BUCKETS[0]
@@ -74,7 +76,9 @@ def journal() -> MemoryJournal:
 
 
 @pytest.fixture
-def start(journal: MemoryJournal, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Any]:
+def start(
+    journal: MemoryJournal, tmp_path: Path, serve_grpc: ServeGrpc, monkeypatch: pytest.MonkeyPatch
+) -> Callable[..., Any]:
     monkeypatch.setattr(feed, "IDLE_SECONDS", 0.001)
     directory = MemoryDirectory()
     directory.add_app("AKID", "secret")
@@ -84,14 +88,10 @@ def start(journal: MemoryJournal, tmp_path: Path, monkeypatch: pytest.MonkeyPatc
         node = Node(journal, limit)
         callers = Callers(directory, "a secret of more than thirty-two bytes", SYSTEM_CLOCK)
         servicer = WatchServicer(callers, node.rules, node.watches)  # type: ignore[arg-type]
-        server = grpc.aio.server(interceptors=native_interceptors())
-        watch_pb2_grpc.add_WatchServiceServicer_to_server(servicer, server)
-        server.add_insecure_port(f"unix:{tmp_path}/grpc")
-        await server.start()
-        async with grpc.aio.insecure_channel(f"unix:{tmp_path}/grpc") as channel:
+        add_to = partial(watch_pb2_grpc.add_WatchServiceServicer_to_server, servicer)
+        async with serve_grpc(tmp_path, [NativeService("anvil.v1.WatchService", add_to)]) as channel:
             node.stub = watch_pb2_grpc.WatchServiceStub(channel)
             yield node
-        await server.stop(None)
 
     return started
 
