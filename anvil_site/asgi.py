@@ -9,19 +9,16 @@ from __future__ import annotations
 import asyncio
 import re
 import secrets
-from collections.abc import Awaitable, Callable, MutableMapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
+
+from starlette.responses import RedirectResponse, Response
+from starlette.types import ASGIApp, Receive, Scope, Send
 
 from anvil_site import logs
 from anvil_site.health import HEALTH_PATHS
 from anvil_site.listener.grpc_wire import UNIMPLEMENTED, is_call, status_trailers
 from dataplane import tracing
-
-Message = MutableMapping[str, Any]
-Scope = MutableMapping[str, Any]
-Send = Callable[[Message], Awaitable[None]]
-Receive = Callable[[], Awaitable[Message]]
-Application = Callable[[Any, Any, Any], Awaitable[None]]
 
 EVALUATION_PATH = "/access/v1/evaluation"
 """The path of the evaluation endpoint, as specified by AuthZEN."""
@@ -32,13 +29,13 @@ _GRPC_ADVICE = "gRPC needs HTTP/2 up to the node, and this call came by HTTP/1.1
 
 
 def api_application(
-    health: Application,
-    gateway: Application,
-    evaluations: Application,
+    health: ASGIApp,
+    gateway: ASGIApp,
+    evaluations: ASGIApp,
     *,
     bucket_domains: Sequence[str],
     console_url: Callable[[Scope], str] = lambda scope: "",
-) -> Application:
+) -> ASGIApp:
     """Return the ASGI application of the API port.
 
     A signed `GET /` is ListBuckets. An unsigned one is a liveness check, or a redirect for a browser that can reach the
@@ -53,11 +50,11 @@ def api_application(
             await _no_lifespan(receive, send)
         elif scope["path"] in HEALTH_PATHS and _is_for_the_node(scope, suffixes):
             if scope["path"] == "/" and (url := console_url(scope)):
-                await _redirect(send, url)
+                await _redirect(url)(scope, receive, send)
             else:
                 await health(scope, receive, send)
         elif scope["method"] == "POST" and _is_grpc_call(scope):
-            await _refuse_grpc(send)
+            await _grpc_refusal()(scope, receive, send)
         elif scope["path"] == EVALUATION_PATH and scope["method"] == "POST" and not scope["query_string"]:
             await evaluations(scope, receive, send)  # no operation of S3 POSTs to a key without a query
         else:
@@ -66,7 +63,7 @@ def api_application(
     return application
 
 
-def _traced(gateway: Application) -> Application:
+def _traced(gateway: ASGIApp) -> ASGIApp:
     async def application(scope: Scope, receive: Receive, send: Send) -> None:
         caller = next((value for name, value in scope["headers"] if name == b"traceparent"), b"")
         with tracing.tracer.request(scope["method"], caller.decode("latin-1")):
@@ -87,11 +84,9 @@ def _is_for_the_node(scope: Scope, bucket_suffixes: tuple[bytes, ...]) -> bool:
     return not is_root or not any(parameter in scope["query_string"] for parameter in _CLIENTS_PARAMETERS)
 
 
-async def _redirect(send: Send, url: str) -> None:
-    """Send a temporary, uncacheable redirect, because the console's address may change."""
-    headers = [(b"location", url.encode()), (b"cache-control", b"no-store"), (b"content-length", b"0")]
-    await send({"type": "http.response.start", "status": 307, "headers": headers})
-    await send({"type": "http.response.body"})
+def _redirect(url: str) -> Response:
+    """Return a temporary, uncacheable redirect, because the console's address may change."""
+    return RedirectResponse(url, headers={"cache-control": "no-store"})
 
 
 def _is_grpc_call(scope: Scope) -> bool:
@@ -100,12 +95,11 @@ def _is_grpc_call(scope: Scope) -> bool:
     return is_call(scope["method"], scope["query_string"], content_type)
 
 
-async def _refuse_grpc(send: Send) -> None:
-    """Reject a gRPC call with a status in the headers and no body, which reaches the client through a proxy."""
-    refusal = status_trailers(UNIMPLEMENTED, _GRPC_ADVICE)
-    headers = [(b"content-type", b"application/grpc"), (b"content-length", b"0"), *refusal]
-    await send({"type": "http.response.start", "status": 200, "headers": headers})
-    await send({"type": "http.response.body"})
+def _grpc_refusal() -> Response:
+    """Return a gRPC error with its status in the headers and no body, which reaches the client through a proxy."""
+    response = Response(media_type="application/grpc")
+    response.raw_headers += status_trailers(UNIMPLEMENTED, _GRPC_ADVICE)
+    return response
 
 
 async def _no_lifespan(receive: Receive, send: Send) -> None:
@@ -125,7 +119,7 @@ class ConsoleApplication:
 
     def __init__(self) -> None:
         self._lock = asyncio.Lock()
-        self._parts: tuple[Any, Application] | None = None
+        self._parts: tuple[Any, ASGIApp] | None = None
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
@@ -141,7 +135,7 @@ class ConsoleApplication:
         finally:
             logs.request_id.reset(token)
 
-    async def _load(self) -> tuple[Any, Application]:
+    async def _load(self) -> tuple[Any, ASGIApp]:
         async with self._lock:
             if self._parts is None:
                 self._parts = await asyncio.to_thread(_load_console)
@@ -159,7 +153,7 @@ def _with_request_id(scope: Scope) -> str:
     return made
 
 
-def _load_console() -> tuple[Any, Application]:
+def _load_console() -> tuple[Any, ASGIApp]:
     from django.conf import settings  # noqa: PLC0415
     from django.core.asgi import get_asgi_application  # noqa: PLC0415
 

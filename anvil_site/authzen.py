@@ -7,8 +7,12 @@ from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Awaitable, Callable, Mapping, MutableMapping
+from contextlib import aclosing
 from typing import Any, Final
+
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import Response
+from starlette.types import Receive, Scope, Send
 
 from dataplane import errors
 from dataplane.access.actions import RELATION_READ
@@ -24,15 +28,13 @@ logger = logging.getLogger(__name__)
 
 MAX_BYTES: Final = 64 * 1024
 """The maximum size of a request body."""
-_REQUEST_ID: Final = b"x-request-id"
+_REQUEST_ID: Final = "x-request-id"
 _STATUS: Final[tuple[tuple[type[errors.DomainError], int], ...]] = (
     (errors.AccessDenied, 403),
     (errors.Refused, 401),
     (errors.Unavailable, 503),
     (errors.DomainError, 400),
 )
-
-Message = MutableMapping[str, Any]
 
 
 class Evaluations:
@@ -42,38 +44,38 @@ class Evaluations:
         self._relations = relations
         self._callers = callers
 
-    async def __call__(
-        self,
-        scope: Mapping[str, Any],
-        receive: Callable[[], Awaitable[Message]],
-        send: Callable[[Message], Awaitable[None]],
-    ) -> None:
-        status = 200
-        answer: dict[str, Any] | str = ""
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        request = Request(scope, receive)
+        answer: dict[str, Any] | str
         try:
-            metadata = _Metadata(scope)
-            await self._callers.principal(metadata)  # The body of an unknown caller is not read.
-            question = question_of(await _read(receive))
-            principal = await self._callers.require_relations(metadata, [(RELATION_READ, question.thing.type)])
-            [found] = await self._relations.check(principal.tenant_id, [question])
-            if not isinstance(found, Answer):
-                raise found
-            answer = {"decision": found.holds is True}
-            if found.missing:
-                answer |= {"context": {"missing_context": sorted(found.missing)}}
+            status, answer = 200, await self._evaluate(request)
+        except ClientDisconnect:
+            status, answer = 400, "The request body is incomplete."
         except errors.DomainError as error:
             status = next(status for kind, status in _STATUS if isinstance(error, kind))
             answer = str(error)
         except Exception:
             logger.exception("An evaluation failed")
             status, answer = 500, "Anvil has failed; its log says why."
-        body = json.dumps(answer).encode()
-        headers = [(b"content-type", b"application/json"), (b"content-length", str(len(body)).encode())]
-        headers += [(name, value) for name, value in scope["headers"] if name == _REQUEST_ID]
+        response = Response(json.dumps(answer), status, media_type="application/json")
+        for request_id in request.headers.getlist(_REQUEST_ID):
+            response.headers.append(_REQUEST_ID, request_id)
         if status == 401:
-            headers.append((b"www-authenticate", b"Bearer"))
-        await send({"type": "http.response.start", "status": status, "headers": headers})
-        await send({"type": "http.response.body", "body": body})
+            response.headers["www-authenticate"] = "Bearer"
+        await response(scope, receive, send)
+
+    async def _evaluate(self, request: Request) -> dict[str, Any]:
+        metadata = _Metadata(request.scope)
+        await self._callers.principal(metadata)  # The body of an unknown caller is not read.
+        question = question_of(await _read(request))
+        principal = await self._callers.require_relations(metadata, [(RELATION_READ, question.thing.type)])
+        [found] = await self._relations.check(principal.tenant_id, [question])
+        if not isinstance(found, Answer):
+            raise found
+        answer: dict[str, Any] = {"decision": found.holds is True}
+        if found.missing:
+            answer["context"] = {"missing_context": sorted(found.missing)}
+        return answer
 
 
 def question_of(body: bytes) -> Question:
@@ -99,16 +101,15 @@ def _text(document: Any, part: str, name: str) -> str:
     return value
 
 
-async def _read(receive: Callable[[], Awaitable[Message]]) -> bytes:
+async def _read(request: Request) -> bytes:
     """Read the request body. Raise `InvalidArgument` if it exceeds `MAX_BYTES`."""
     body = b""
-    while True:
-        message = await receive()
-        body += bytes(message.get("body", b""))
-        if len(body) > MAX_BYTES:
-            raise errors.InvalidArgument("body", f"more than {MAX_BYTES} bytes", "ask a shorter question")
-        if not message.get("more_body"):
-            return body
+    async with aclosing(request.stream()) as chunks:
+        async for chunk in chunks:
+            body += chunk
+            if len(body) > MAX_BYTES:
+                raise errors.InvalidArgument("body", f"more than {MAX_BYTES} bytes", "ask a shorter question")
+    return body
 
 
 class _Metadata:
@@ -117,7 +118,7 @@ class _Metadata:
     The client's address and scheme are always taken from the connection.
     """
 
-    def __init__(self, scope: Mapping[str, Any]) -> None:
+    def __init__(self, scope: Scope) -> None:
         sent: dict[str, str] = {}
         for raw_name, raw_value in scope["headers"]:
             name, value = raw_name.decode("latin-1"), raw_value.decode("latin-1")

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, MutableMapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable
 
-if TYPE_CHECKING:
-    from anvil_site.asgi import Application, Receive, Scope, Send  # loads this module when the console is asked for
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 
 class TlsConsole:
@@ -16,7 +14,7 @@ class TlsConsole:
     proxy headers. Other requests retain the scheme set by the listener, which honors trusted proxies.
     """
 
-    def __init__(self, console: Application, origins: Iterable[str]) -> None:
+    def __init__(self, console: ASGIApp, origins: Iterable[str]) -> None:
         self._console = console
         self._hosts = frozenset(
             origin.removeprefix("https://").lower().encode() for origin in origins if origin.startswith("https://")
@@ -33,7 +31,7 @@ class TlsConsole:
 
 
 def _with_secure_cookies(send: Send) -> Send:
-    async def secured(message: MutableMapping[str, Any]) -> None:
+    async def secured(message: Message) -> None:
         if message["type"] == "http.response.start":
             message["headers"] = [
                 (

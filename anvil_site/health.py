@@ -9,11 +9,15 @@ from __future__ import annotations
 import asyncio
 import json
 import time
-from collections.abc import Awaitable, Callable, Mapping, MutableMapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 import psycopg
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route, Router
+from starlette.types import Receive, Scope, Send
 
 from anvil_site import __version__
 from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, missing_migrations
@@ -30,11 +34,9 @@ ONE_SERVER_TIMEOUT_SECONDS = 2
 STORE_TIMEOUT_SECONDS = 2.0
 """The timeout for probing a store. It is below the check's timeout, so one hung drive does not fail the check."""
 _DETAIL_LIMIT_CHARACTERS = 300
+_NO_STORE = {"cache-control": "no-store"}
 
 Check = Callable[[], Awaitable[str]]
-Message = MutableMapping[str, Any]
-Send = Callable[[Message], Awaitable[None]]
-Receive = Callable[[], Awaitable[Message]]
 
 HEALTH_PATHS = frozenset({"/", "/ready", "/health", "/health/live", "/health/ready", "/metrics"})
 
@@ -108,32 +110,41 @@ class HealthApplication:
         self._exposition = exposition
         self._about = dict(about)
         self._supervisor_pid = supervisor_pid
+        self._router = Router(
+            [
+                Route("/", self._live),
+                Route("/health/live", self._live),
+                Route("/ready", self._ready),
+                Route("/health/ready", self._ready),
+                Route("/health", self._summary),
+                Route("/metrics", self._metrics),
+            ],
+            redirect_slashes=False,
+        )
 
-    async def __call__(self, scope: Mapping[str, Any], receive: Receive, send: Send) -> None:
-        if scope["method"] not in ("GET", "HEAD"):
-            await _reply(send, 405, b"", b"text/plain", extra=[(b"allow", b"GET, HEAD")])
-            return
-        head_only = scope["method"] == "HEAD"
-        match scope["path"]:
-            case "/" | "/health/live":
-                await _reply_json(send, 200, {"status": "alive"}, head_only)
-            case "/ready" | "/health/ready":
-                results = await self._readiness.results()
-                ready = all(result.ok for result in results.values())
-                await _reply_json(send, 200 if ready else 503, _document(ready, results), head_only)
-            case "/health":
-                results = await self._readiness.results()
-                document = {
-                    **_document(all(result.ok for result in results.values()), results),
-                    "version": __version__,
-                    "uptime_seconds": round(age_seconds(self._supervisor_pid), 1),
-                    **self._about,
-                }
-                await _reply_json(send, 200, document, head_only)
-            case "/metrics":
-                await _reply(send, 200, await self._exposition.page(), CONTENT_TYPE, head_only=head_only)
-            case _:
-                await _reply(send, 404, b"", b"text/plain")
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await self._router(scope, receive, send)
+
+    async def _live(self, request: Request) -> Response:
+        return _json_response({"status": "alive"})
+
+    async def _ready(self, request: Request) -> Response:
+        results = await self._readiness.results()
+        ready = all(result.ok for result in results.values())
+        return _json_response(_document(ready, results), 200 if ready else 503)
+
+    async def _summary(self, request: Request) -> Response:
+        results = await self._readiness.results()
+        document = {
+            **_document(all(result.ok for result in results.values()), results),
+            "version": __version__,
+            "uptime_seconds": round(age_seconds(self._supervisor_pid), 1),
+            **self._about,
+        }
+        return _json_response(document)
+
+    async def _metrics(self, request: Request) -> Response:
+        return Response(await self._exposition.page(), headers=_NO_STORE, media_type=CONTENT_TYPE)
 
 
 def _document(ready: bool, results: Mapping[str, CheckResult]) -> dict[str, Any]:
@@ -146,27 +157,9 @@ def _document(ready: bool, results: Mapping[str, CheckResult]) -> dict[str, Any]
     }
 
 
-async def _reply_json(send: Send, status: int, document: Mapping[str, Any], head_only: bool) -> None:
-    await _reply(send, status, json.dumps(document).encode() + b"\n", b"application/json", head_only=head_only)
-
-
-async def _reply(
-    send: Send,
-    status: int,
-    body: bytes,
-    content_type: bytes,
-    *,
-    head_only: bool = False,
-    extra: Sequence[tuple[bytes, bytes]] = (),
-) -> None:
-    headers = [
-        (b"content-type", content_type),
-        (b"content-length", str(len(body)).encode()),
-        (b"cache-control", b"no-store"),
-        *extra,
-    ]
-    await send({"type": "http.response.start", "status": status, "headers": headers})
-    await send({"type": "http.response.body", "body": b"" if head_only else body})
+def _json_response(document: Mapping[str, Any], status: int = 200) -> Response:
+    """Return `document` as one line of JSON. `JSONResponse` would omit the spaces, which probes may match on."""
+    return Response(json.dumps(document) + "\n", status, _NO_STORE, "application/json")
 
 
 # -- the checks

@@ -6,19 +6,15 @@ It is a bare ASGI application with HTTP caching, so that static files bypass Dja
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, MutableMapping
-from typing import Any
 
 from django.conf import settings
 from django.contrib.staticfiles import finders
+from starlette.responses import Response
+from starlette.types import Receive, Scope, Send
 from whitenoise import WhiteNoise
 
 _CHUNK_BYTES = 256 * 1024
 _MAX_AGE_SECONDS = 3600
-
-Message = MutableMapping[str, Any]
-Send = Callable[[Message], Awaitable[None]]
-Receive = Callable[[], Awaitable[Message]]
 
 
 class StaticFiles:
@@ -39,11 +35,10 @@ class StaticFiles:
     def serves(self, path: str) -> bool:
         return path.startswith(self.prefix)
 
-    async def __call__(self, scope: Mapping[str, Any], receive: Receive, send: Send) -> None:
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         file = self._files.files.get(scope["path"])
         if file is None:
-            await send({"type": "http.response.start", "status": 404, "headers": [(b"content-length", b"0")]})
-            await send({"type": "http.response.body", "body": b""})
+            await Response(status_code=404)(scope, receive, send)
             return
         environ = {
             f"HTTP_{name.decode('latin-1').upper().replace('-', '_')}": value.decode("latin-1")

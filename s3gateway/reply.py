@@ -7,8 +7,10 @@ connection.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator
 from typing import Any
+
+from starlette.types import Send
 
 from s3gateway.accounting import Outcome
 from s3gateway.admission.inflight import Flight
@@ -17,8 +19,6 @@ from s3gateway.http.response import Headers, Piece, Response
 from s3gateway.http.stream import ClientDisconnected, RequestStream
 from s3gateway.http.unread import Remainder, drain, remainder
 from s3gateway.settings import GatewaySettings
-
-Send = Callable[[dict[str, Any]], Awaitable[None]]
 
 _WITHOUT_LENGTH = frozenset({204, 304})
 _CLOSE = (b"connection", b"close")

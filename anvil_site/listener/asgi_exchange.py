@@ -4,19 +4,18 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Iterable
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
 from h2.errors import ErrorCodes
+from starlette.types import ASGIApp, Message, Scope
 
 from anvil_site.listener.errors import ClientGone
 from anvil_site.listener.streams import Stream
 
 logger = logging.getLogger(__name__)
 
-Message = dict[str, Any]
-AsgiApp = Callable[[Message, Callable[[], Awaitable[Message]], Callable[[Message], Awaitable[None]]], Awaitable[None]]
 
 _NOT_IN_HTTP2 = frozenset((b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade"))
 _FORBIDDEN_BYTES = re.compile(rb"[\0\r\n]").search
@@ -37,7 +36,7 @@ def reply_block(status: int, headers: Iterable[tuple[bytes, bytes]]) -> list[tup
 class AsgiExchange:
     """One ASGI request and its response. As in uvicorn, `default_headers` precede the application's headers."""
 
-    def __init__(self, stream: Stream, scope: Message, default_headers: list[tuple[bytes, bytes]]) -> None:
+    def __init__(self, stream: Stream, scope: Scope, default_headers: list[tuple[bytes, bytes]]) -> None:
         self._stream = stream
         self._scope = scope
         self._default_headers = default_headers
@@ -49,7 +48,7 @@ class AsgiExchange:
         """The number of bytes declared by Content-Length that have not been sent yet."""
         self._without_body = False
 
-    async def run(self, app: AsgiApp) -> None:
+    async def run(self, app: ASGIApp) -> None:
         stream = self._stream
         try:
             await app(self._scope, self.receive, self.send)
@@ -129,7 +128,7 @@ class AsgiExchange:
         await stream.write(body, end=not more_body)
 
 
-def request_scope(stream: Stream, client: Any, server: Any, state: Message, root_path: str) -> Message:
+def request_scope(stream: Stream, client: Any, server: Any, state: dict[str, Any], root_path: str) -> Scope:
     head = stream.head
     path = unquote_to_bytes(head.raw_path) if b"%" in head.raw_path else head.raw_path
     return {

@@ -12,12 +12,13 @@ import logging
 from typing import Any, Protocol
 
 from h2.errors import ErrorCodes
+from starlette.types import ASGIApp
 from uvicorn.config import Config
 from uvicorn.protocols.http.flow_control import service_unavailable
 from uvicorn.protocols.utils import get_local_addr, get_remote_addr, is_ssl
 from uvicorn.server import ServerState
 
-from anvil_site.listener.asgi_exchange import AsgiApp, AsgiExchange, request_scope
+from anvil_site.listener.asgi_exchange import AsgiExchange, request_scope
 from anvil_site.listener.census import Census
 from anvil_site.listener.cutting import cut
 from anvil_site.listener.errors import FrameError
@@ -78,7 +79,7 @@ class Http2Protocol(asyncio.Protocol):
         limits: Limits,
         census: Census,
         handler: StreamHandler | None = None,
-        refusal: AsgiApp | None = None,
+        refusal: ASGIApp | None = None,
     ) -> None:
         """Create the protocol for a new connection.
 
@@ -95,7 +96,7 @@ class Http2Protocol(asyncio.Protocol):
         self.outlet: Outlet
         self.scheme = "http"
         self._config = config
-        self._app: AsgiApp = config.loaded_app
+        self._app: ASGIApp = config.loaded_app
         self._state = server_state
         self._app_state = app_state
         self._handler = None if refusal else handler
@@ -423,7 +424,7 @@ class Http2Protocol(asyncio.Protocol):
                 stream.abandon(ErrorCodes.INTERNAL_ERROR)
             self.settle(stream)
 
-    def _choose_app(self) -> AsgiApp:
+    def _choose_app(self) -> ASGIApp:
         if self._refusal is not None:
             return self._refusal
         limit = self._config.limit_concurrency

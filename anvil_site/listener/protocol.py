@@ -9,10 +9,10 @@ from __future__ import annotations
 import asyncio
 from typing import Any, ClassVar, cast
 
+from starlette.types import ASGIApp
 from uvicorn.config import Config
 from uvicorn.server import ServerState
 
-from anvil_site.listener.asgi_exchange import AsgiApp
 from anvil_site.listener.census import Census
 from anvil_site.listener.h2_connection import PREFACE
 from anvil_site.listener.http1 import Http1Protocol
@@ -33,7 +33,7 @@ class MuxProtocol(asyncio.Protocol):
 
     limits: ClassVar[Limits] = Limits()
     grpc: ClassVar[StreamHandler | None] = None
-    refusal: ClassVar[AsgiApp | None] = None
+    refusal: ClassVar[ASGIApp | None] = None
     upgrade: ClassVar[Upgrade | None] = None
     census: ClassVar[Census] = Census()
 
@@ -119,7 +119,7 @@ class MuxProtocol(asyncio.Protocol):
 def mux_protocol(
     limits: Limits | None = None,
     grpc: StreamHandler | None = None,
-    refusal: AsgiApp | None = None,
+    refusal: ASGIApp | None = None,
     upgrade: Upgrade | None = None,
 ) -> type[MuxProtocol]:
     """Return a `MuxProtocol` subclass with the given limits and handler for gRPC calls.

@@ -17,8 +17,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from starlette.types import ASGIApp
+
 from anvil_site import logs
-from anvil_site.asgi import Application, ConsoleApplication, api_application
+from anvil_site.asgi import ConsoleApplication, api_application
 from anvil_site.authzen import Evaluations
 from anvil_site.configuration.option_rows import BadOptions
 from anvil_site.configuration.option_sources import load_options
@@ -378,9 +380,7 @@ def _readiness(
     )
 
 
-def _api(
-    options: Options, node: RunningNode, health: Application, gateway: Application, evaluations: Application
-) -> Application:
+def _api(options: Options, node: RunningNode, health: ASGIApp, gateway: ASGIApp, evaluations: ASGIApp) -> ASGIApp:
     domains = (*options.s3_domains, *options.s3_website_domains)
     console = ConsoleAddress(
         node.api_address, node.admin_address, options.admin_allowed_hosts, options.admin_trusted_origins
@@ -399,7 +399,7 @@ def _exposition(options: Options, node: RunningNode, membership: Membership) -> 
     )
 
 
-def _health(node: RunningNode, readiness: Readiness, exposition: Exposition) -> Application:
+def _health(node: RunningNode, readiness: Readiness, exposition: Exposition) -> ASGIApp:
     about: dict[str, object] = {"node_id": node.node_id, "region": node.region, "stores": len(node.stores)}
     if node.redundancy:
         about["redundancy"] = node.redundancy

@@ -19,6 +19,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 from uuid import UUID
 
+from starlette.types import Receive, Send
+
 from dataplane import tracing
 from dataplane.budget import ByteBudget
 from dataplane.clock import SYSTEM_CLOCK, Clock
@@ -47,7 +49,7 @@ from dataplane.transport.peer_messages import (
     told,
 )
 from dataplane.transport.peer_proof import Admitted, PeerKeys, RefusedCaller, UnknownCaller
-from dataplane.transport.peer_talks import Gone, HeardTalk, HttpTalk, Receive, Send, Talk
+from dataplane.transport.peer_talks import Gone, HeardTalk, HttpTalk, Talk
 from dataplane.transport.seen_nonces import SeenNonces
 from dataplane.transport.served_stream import ServedStream
 

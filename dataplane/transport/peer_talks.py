@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, MutableMapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
+
+from starlette.types import Receive, Send
 
 from dataplane.budget import ByteBudget
 from dataplane.transport.base import Buffer
 from dataplane.transport.peer_messages import HEAD, BadMessage, Message, Seal, body_bytes
-
-Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
-Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
 
 
 class Gone(ConnectionError):

@@ -6,11 +6,11 @@ unread data.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, MutableMapping
-from typing import Any, Protocol
+from collections.abc import Awaitable, Callable
+from typing import Protocol
 
-Message = MutableMapping[str, Any]
-Receive = Callable[[], Awaitable[Message]]
+from starlette.types import Message, Receive
+
 Touch = Callable[[], None]
 Pace = Callable[[int], Awaitable[None]]
 

@@ -9,7 +9,7 @@ import asyncio
 import socket
 import tempfile
 import threading
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -18,15 +18,12 @@ from typing import Any
 import grpc.aio
 import uvicorn
 import uvloop
+from starlette.types import Receive, Scope, Send
 
 from anvil_site.listener.grpc_server import GrpcServer, Service, start_grpc
 from anvil_site.listener.limits import Limits
 from anvil_site.listener.protocol import mux_protocol
 from tests.support.waiting import wait_until
-
-Scope = dict[str, Any]
-Receive = Callable[[], Awaitable[dict[str, Any]]]
-Send = Callable[[dict[str, Any]], Awaitable[None]]
 
 
 @dataclass

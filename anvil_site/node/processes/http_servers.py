@@ -14,10 +14,10 @@ from ipaddress import IPv4Network, IPv6Network
 from typing import Any
 
 import uvicorn
+from starlette.types import ASGIApp
 from uvicorn.protocols.http import httptools_impl
 from uvicorn.server import ServerState
 
-from anvil_site.asgi import Application
 from anvil_site.node.processes.acceptor import Acceptor
 from anvil_site.node.processes.listening import BACKLOG
 from anvil_site.node.processes.load_table import LoadTable
@@ -169,7 +169,7 @@ class HttpServers:
 
     def add(
         self,
-        application: Application,
+        application: ASGIApp,
         descriptor: int,
         *,
         protocol: type[asyncio.Protocol] | None,

@@ -48,13 +48,13 @@ async def ask(evaluations: Evaluations, body: bytes, bearer: str = "GATEWAY:secr
     pieces = [{"body": body[:9], "more_body": True}, {"body": body[9:]}]
 
     async def receive() -> Any:
-        return pieces.pop(0)
+        return {"type": "http.request", **pieces.pop(0)}
 
     async def send(message: Any) -> None:
         sent.append(message)
 
     headers = [(b"authorization", f"Bearer {bearer}".encode()), (b"x-request-id", b"r1")]
-    await evaluations({"headers": headers}, receive, send)
+    await evaluations({"type": "http", "headers": headers}, receive, send)
     start, end = sent
     return start["status"], json.loads(end["body"]), {name.decode(): value.decode() for name, value in start["headers"]}
 

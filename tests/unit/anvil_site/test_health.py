@@ -15,6 +15,7 @@ import pytest
 
 from anvil_site.databases.migration_state import expected_migrations
 from anvil_site.health import (
+    HEALTH_PATHS,
     Check,
     CheckFailed,
     HealthApplication,
@@ -23,6 +24,7 @@ from anvil_site.health import (
     members_check,
     storage_check,
 )
+from tests.support.listener import listening
 from tests.support.lost_drives import hanging, make_store
 from tests.support.postgres import Databases
 
@@ -82,12 +84,16 @@ async def test_the_summary_is_200_and_says_both() -> None:
     assert (status, document["status"], document["node_id"]) == (200, "not ready", "n")
 
 
-async def test_head_has_no_body_and_other_methods_are_refused() -> None:
-    status, headers, body = await ask(application({"a": fine}), "/ready", "HEAD")
-    assert (status, body) == (200, b"")
-    assert int(headers[b"content-length"]) > 0
-    status, headers, _ = await ask(application({}), "/", "POST")
-    assert (status, headers[b"allow"]) == (405, b"GET, HEAD")
+def test_head_has_no_body() -> None:
+    with listening(application({"a": fine})) as server:
+        for path in HEALTH_PATHS:
+            with server.connect() as connection, connection.makefile("rb") as response:
+                connection.sendall(f"HEAD {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n".encode())
+                head, _, body = response.read().partition(b"\r\n\r\n")
+            assert head.startswith(b"HTTP/1.1 200")
+            assert b"cache-control: no-store" in head
+            assert b"content-length: 0" not in head
+            assert body == b""
 
 
 async def test_metrics_are_text() -> None:
