@@ -33,6 +33,20 @@ async def test_values_come_back(pool: MetadataPool) -> None:
         assert await pool.fetch(ECHO, {"text": text, "number": number}) == [(text, number, text and text + "%")]
 
 
+async def test_rows_equal_those_of_a_psycopg_cursor(pool: MetadataPool) -> None:
+    query = b"""
+        SELECT n, n > 1, %(text)s::text, %(data)s::bytea, %(numbers)s::bigint[], to_timestamp(n),
+               md5(n::text)::uuid, jsonb_build_object('n', n)
+        FROM generate_series(1, %(rows)s::int) AS n
+    """
+    for text, data, numbers, rows in (("ä", b"\0\xff", [1, 1 << 40], 3), (None, None, None, 1), ("", b"", [0], 0)):
+        parameters = {"text": text, "data": data, "numbers": numbers, "rows": rows}
+        async with pool.connection() as connection:
+            expected = await (await connection.execute(query, parameters, binary=True)).fetchall()
+        assert len(expected) == rows
+        assert await pool.fetch(query, parameters) == expected
+
+
 async def test_what_was_prepared_may_be_discarded(pool: MetadataPool) -> None:
     assert await pool.fetch(ECHO, {"text": "a", "number": 1}) == [("a", 1, "a%")]
     async with pool.connection() as connection:
