@@ -10,7 +10,7 @@ import asyncio
 import re
 import secrets
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, cast
 
 from starlette.responses import RedirectResponse, Response
 from starlette.types import ASGIApp, Receive, Scope, Send
@@ -160,4 +160,4 @@ def _load_console() -> tuple[Any, ASGIApp]:
     from anvil_site.console_tls import TlsConsole  # noqa: PLC0415
     from anvil_site.static_files import StaticFiles  # noqa: PLC0415
 
-    return StaticFiles(), TlsConsole(get_asgi_application(), settings.CSRF_TRUSTED_ORIGINS)
+    return StaticFiles(), TlsConsole(cast("ASGIApp", get_asgi_application()), settings.CSRF_TRUSTED_ORIGINS)
