@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import base64
-import hashlib
 from collections.abc import Iterator
 from typing import Final
 
 from anvil.s3.failures import CommandFailed, NotThere
+from anvil.s3.protocol import StoredPart, content_md5
 from anvil_site.backup.target import BackupFailed, DamagedFile, Entry, Writing
-from anvil_site.s3client.store import Place, Store, StoredPart, Upload
+from anvil_site.s3client.store import Place, Store, Upload
 
 PART_BYTES: Final = 16 << 20
 """The part size. With 10,000 parts it allows files of 156 GiB, thirty times the size of the largest blob."""
@@ -79,7 +78,7 @@ class _ObjectWriting:
         try:
             if self._upload is None:
                 data = bytes(self._waiting)
-                self._store.put(self._place, data, len(data), _integrity_headers(data))
+                self._store.put(self._place, data, len(data), content_md5(data))
                 return
             self._send(bytes(self._waiting))
             self._store.complete_upload(self._upload, self._parts)
@@ -100,15 +99,10 @@ class _ObjectWriting:
             if self._upload is None:
                 self._upload = self._store.start_upload(self._place, {})
             number = len(self._parts) + 1
-            etag = self._store.put_part(self._upload, number, data, len(data), _integrity_headers(data))
+            etag = self._store.put_part(self._upload, number, data, len(data), content_md5(data))
             self._parts.append(StoredPart(number, len(data), etag, ""))
         except CommandFailed as error:
             raise self._failed(error) from error
 
     def _failed(self, error: CommandFailed) -> BackupFailed:
         return BackupFailed(f"{self._shown} cannot be written: {error}")
-
-
-def _integrity_headers(data: bytes) -> dict[str, str]:
-    """Return the Content-MD5 header for `data`. AWS requires it in a bucket with a default retention."""
-    return {"content-md5": base64.b64encode(hashlib.md5(data, usedforsecurity=False).digest()).decode()}

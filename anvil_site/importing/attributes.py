@@ -8,7 +8,8 @@ from datetime import UTC, datetime
 from typing import Final
 from urllib.parse import quote, urlencode
 
-from anvil_site.importing.documents import element, read_xml, write, xml_text
+from anvil.s3.protocol import legal_hold_body, retention_body, tagging_body
+from anvil_site.importing.documents import read_xml, write
 from anvil_site.importing.listing import Version
 from anvil_site.s3client.store import Store
 
@@ -73,14 +74,12 @@ def read_attributes(store: Store, version: Version, *, has_object_lock: bool) ->
 def write_attribute(store: Store, version: Version, name: str, attributes: Attributes) -> None:
     """Set one attribute. A retention can only be added or extended, because governance is never bypassed."""
     if name == "hold":
-        subresource, root = "legal-hold", element("LegalHold", Status="ON" if attributes.hold else "OFF")
+        subresource, body = "legal-hold", legal_hold_body(on=attributes.hold)
     elif name == "retention":
-        fields = dict(zip(("Mode", "RetainUntilDate"), attributes.retention or (), strict=False))
-        subresource, root = "retention", element("Retention", **fields)
+        subresource, body = "retention", retention_body(*(attributes.retention or ("", "")))
     else:
-        tags = (element("Tag", Key=key, Value=value) for key, value in attributes.tags)
-        subresource, root = "tagging", element("Tagging", element("TagSet", *tags))
-    write(store, f"/{version.place}", subresource, xml_text(root), {"versionId": version.version_id})
+        subresource, body = "tagging", tagging_body(attributes.tags)
+    write(store, f"/{version.place}", subresource, body.decode(), {"versionId": version.version_id})
 
 
 def extends(wanted: tuple[str, str] | None, present: tuple[str, str] | None) -> bool:

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final
 
 from anvil.s3.failures import CommandFailed, Hopeless, Refused
+from anvil.s3.protocol import read_buckets
 from anvil_site.importing import omissions
 from anvil_site.importing.access import AccessRules
 from anvil_site.importing.context import Context, Options
@@ -20,7 +21,7 @@ from anvil_site.importing.report import Outcome, Report
 from anvil_site.importing.settings import PLAIN_SETTINGS, Settings
 from anvil_site.s3client.names import shown
 from anvil_site.s3client.output import Output
-from anvil_site.s3client.store import Place, Store, document_of
+from anvil_site.s3client.store import Place, Store
 from anvil_site.s3client.transfers.workers import Workers
 from dataplane.contracts import NULL_VERSION
 from dataplane.guards import ImportedVersion
@@ -130,11 +131,8 @@ def _ensure_bucket(context: Context, *, with_object_lock: bool) -> datetime:
 
 
 def _creation_time(context: Context) -> datetime | None:
-    listing = document_of(context.target.connection.ask("GET", "/", {"prefix": context.place.bucket}))
-    for bucket in listing.iter("Bucket"):
-        if bucket.findtext("Name") == context.place.bucket:
-            return datetime.fromisoformat(bucket.findtext("CreationDate"))
-    return None
+    reply = context.target.connection.ask("GET", "/", {"prefix": context.place.bucket})
+    return dict(read_buckets(reply.body)).get(context.place.bucket)
 
 
 def _require_anvil(context: Context) -> None:

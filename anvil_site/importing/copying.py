@@ -13,15 +13,15 @@ from typing import Final
 
 from anvil.s3.connection import Body, Reply
 from anvil.s3.failures import CommandFailed, Hopeless, NotThere, Refused
+from anvil.s3.protocol import StoredPart, content_md5
 from anvil_site.importing.attributes import Attributes
 from anvil_site.importing.context import Context
-from anvil_site.importing.documents import content_md5
 from anvil_site.importing.encryption import SSE, Encryption, uses_kms
 from anvil_site.importing.listing import Version, list_versions
 from anvil_site.importing.object_headers import LINK, Checksum, checksum_of, is_supported, stored_headers, text_of
 from anvil_site.importing.reading import BLOCK_BYTES, WITH_CHECKSUM, Part, Reader, part_count
 from anvil_site.s3client.part_plan import spans
-from anvil_site.s3client.store import StoredPart, Upload, described
+from anvil_site.s3client.store import Upload, described
 from anvil_site.s3client.transfers.download import is_md5
 from dataplane.guards import ImportedVersion
 from dataplane.lifecycle.replication import IMPORT_OF
@@ -144,7 +144,7 @@ class Copier:
             # Stores differ in how they compute the ETag of an encrypted multipart object.
             if layout and not transfer.reply.header(SSE) and multipart_etag([md5 for _, md5 in sent]) != reader.etag:
                 raise CommandFailed(_DAMAGED)
-            return str(target.complete_upload(upload, [part for part, _ in sent], commit).findtext("ETag"))
+            return target.complete_upload(upload, [part for part, _ in sent], commit)
         except BaseException:
             with self.context.report.attempt(f"{reader.version}, upload {upload.identifier}"):
                 self._abort(upload)

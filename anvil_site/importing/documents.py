@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import base64
-import hashlib
 import json
 from collections.abc import Hashable, Mapping
 from typing import Final
 from xml.etree.ElementTree import Element, SubElement, tostring
 
-from defusedxml import DefusedXmlException, ElementTree
-
-from anvil.s3.failures import CommandFailed, Refused
+from anvil.s3.failures import CommandFailed, MalformedResponse, Refused
+from anvil.s3.protocol import content_md5, read_document
 from anvil_site.s3client.store import Store
 
 _NO_OBJECT: Final = ("NoSuchBucket", "NoSuchKey", "NoSuchVersion")
@@ -54,18 +51,11 @@ def write(store: Store, path: str, name: str, text: str | None, query: Mapping[s
         store.connection.ask("PUT", path, query, headers=content_md5(text.encode()), body=text.encode())
 
 
-def content_md5(body: bytes) -> dict[str, str]:
-    return {"content-md5": base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()}
-
-
 def parse(text: str) -> Element:
     try:
-        root: Element = ElementTree.fromstring(text.encode())
-    except (ElementTree.ParseError, DefusedXmlException) as error:
-        raise CommandFailed(f"the store sent a document that is not valid XML: {error}") from error
-    for each in root.iter():
-        each.tag = each.tag.rpartition("}")[2]
-    return root
+        return read_document(text.encode())
+    except MalformedResponse as error:
+        raise CommandFailed(f"the store sent a document that is not valid XML: {error.reason}") from error
 
 
 def element(tag: str, *children: Element, **texts: str) -> Element:

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from itertools import groupby
-from typing import Any, Final
-from urllib.parse import unquote_plus
+from typing import Final
 
+from anvil.s3 import protocol
 from anvil.s3.failures import CommandFailed, Refused
-from anvil_site.s3client.store import Place, Store, document_of
+from anvil_site.s3client.store import Place, Store
 from dataplane.guards import Observed
 from dataplane.metadata.versions.version_ids import can_keep, created_of, derived_id
 
@@ -90,48 +90,40 @@ def list_versions(store: Store, place: Place) -> Iterator[Version]:
 
     Raise `CommandFailed` if the listing is incomplete, because the missing entries would look like deletions.
     """
-    query = {"versions": "", "prefix": place.key, "encoding-type": "url"}
+    query = protocol.versions_query(place.key)
     while True:
         try:
-            page = document_of(store.connection.ask("GET", f"/{place.bucket}", query))
+            page = protocol.read_versions(store.connection.ask("GET", f"/{place.bucket}", query).body)
         except Refused as error:
             if error.http_status != 501 or "key-marker" in query:
                 raise
             page = None
-        if page is None or page.tag == "ListBucketResult":  # The store has no versioning.
+        if page is None or page.root_tag == "ListBucketResult":  # The store has no versioning.
             for each in store.objects(place):
                 modified = datetime.fromtimestamp(each.modified, UTC)
                 yield Version(Place(place.bucket, each.key), NULL, each.size, each.etag, modified)
             return
-        if page.tag != "ListVersionsResult":
-            raise CommandFailed(f"the store answered a listing with <{page.tag}>: check its URL")
-        decode = unquote_plus if page.findtext("EncodingType") == "url" else str
-        for entry in page:
-            if entry.tag in ("Version", "DeleteMarker"):
-                yield _version(entry, Place(place.bucket, decode(entry.findtext("Key") or "")))
-        if page.findtext("IsTruncated") != "true":
+        if page.root_tag != "ListVersionsResult":
+            raise CommandFailed(f"the store answered a listing with <{page.root_tag}>: check its URL")
+        for entry in page.versions:
+            yield _version(entry, place.bucket)
+        if not page.is_truncated:
             return
-        markers = {
-            "key-marker": decode(page.findtext("NextKeyMarker") or ""),
-            "version-id-marker": page.findtext("NextVersionIdMarker") or "",
-        }
-        if not markers["key-marker"] or markers.items() <= query.items():
+        if not page.next_key or page.markers.items() <= query.items():
             raise CommandFailed(
                 f"the listing of {place.bucket} is truncated, and the store does not say where it resumes"
             )
-        query |= markers
+        query |= page.markers
 
 
-def _version(entry: Any, place: Place) -> Version:
-    is_marker = entry.tag == "DeleteMarker"
-    size, etag = int(entry.findtext("Size") or 0), (entry.findtext("ETag") or "").strip('"')
+def _version(entry: protocol.Version, bucket: str) -> Version:
     return Version(
-        place,
-        entry.findtext("VersionId") or NULL,
-        0 if is_marker else size,
-        "" if is_marker else etag or ("" if size else _MD5_OF_NOTHING),
-        datetime.fromisoformat(entry.findtext("LastModified") or "1970-01-01T00:00:00Z").astimezone(UTC),
-        is_marker,
-        entry.findtext("IsLatest") != "false",
-        entry.findtext("Owner/ID") or "",
+        Place(bucket, entry.key),
+        entry.id or NULL,
+        0 if entry.is_marker else entry.size,
+        "" if entry.is_marker else entry.etag or ("" if entry.size else _MD5_OF_NOTHING),
+        entry.modified,
+        entry.is_marker,
+        entry.is_latest,
+        entry.owner,
     )

@@ -5,12 +5,9 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping
 from datetime import UTC, datetime
 from typing import Final
-from urllib.parse import unquote_plus
-from xml.etree.ElementTree import Element
-from xml.sax.saxutils import escape
 
+from anvil.s3 import protocol
 from anvil_site.node.remote_requests import VERSION_ID, BucketRequests, RefusedError
-from anvil_site.node.remote_store import local_name, text_of
 from anvil_site.node.remote_uploads import put_object
 from dataplane.contracts import LockMode, Retention
 from dataplane.jobs.replication_attempt import Attempt
@@ -54,35 +51,24 @@ class S3Bucket:
         return RemoteVersion(version_id, _seen(headers), is_original, etag)
 
     async def versions(self, key: str) -> AsyncIterator[ListedVersion]:
-        query = {"versions": "", "prefix": key, "encoding-type": "url", "max-keys": str(_LISTED_AT_ONCE)}
+        query = protocol.versions_query(key, limit=_LISTED_AT_ONCE)
         while True:
             try:
-                page = (await self._requests.send("ListObjectVersions", "GET", "", query)).root
+                response = await self._requests.send("ListObjectVersions", "GET", "", query)
             except RefusedError as refusal:
                 if refusal.status == 501:  # A store without versioning overwrites the replica.
                     return
                 raise
-            if page is None:
-                raise self._requests.not_s3("ListObjectVersions")
-            decode = unquote_plus if text_of(page, "EncodingType") == "url" else str
-            entries = [entry for entry in page if local_name(entry) in ("Version", "DeleteMarker")]
-            of_key = [entry for entry in entries if decode(text_of(entry, "Key")) == key]
+            page = self._requests.parse("ListObjectVersions", response, protocol.read_versions)
+            of_key = [entry for entry in page.versions if entry.key == key]
             for entry in of_key:
-                yield self._listed(entry)
-            following = text_of(page, "NextVersionIdMarker")
-            is_last = text_of(page, "IsTruncated") != "true" or len(of_key) < len(entries)
-            if is_last or following == query.get("version-id-marker"):
+                if entry.modified is protocol.UNKNOWN_TIME:
+                    raise self._requests.not_s3("ListObjectVersions")
+                yield ListedVersion(entry.id or UNVERSIONED, entry.modified, entry.is_marker, entry.etag, entry.size)
+            is_last = not page.is_truncated or len(of_key) < len(page.versions)
+            if is_last or page.next_version == query.get("version-id-marker"):
                 return
-            query |= {"key-marker": decode(text_of(page, "NextKeyMarker")), "version-id-marker": following}
-
-    def _listed(self, entry: Element) -> ListedVersion:
-        try:
-            modified = datetime.fromisoformat(text_of(entry, "LastModified")).astimezone(UTC)
-            size = int(text_of(entry, "Size") or 0)
-        except ValueError:
-            raise self._requests.not_s3("ListObjectVersions") from None
-        version_id, etag = text_of(entry, "VersionId") or UNVERSIONED, text_of(entry, "ETag").strip('"')
-        return ListedVersion(version_id, modified, local_name(entry) == "DeleteMarker", etag, size)
+            query |= page.markers
 
     async def is_deleted(self, key: str) -> bool:
         try:
@@ -107,13 +93,10 @@ class S3Bucket:
 
     async def put_tags(self, key: str, version_id: str, tags: Mapping[str, str]) -> None:
         query = _about("tagging", version_id)
-        pairs = "".join(f"<Tag><Key>{escape(k)}</Key><Value>{escape(v)}</Value></Tag>" for k, v in tags.items())
-        await self._requests.put_document(
-            "PutObjectTagging", key, query, f"<Tagging><TagSet>{pairs}</TagSet></Tagging>"
-        )
+        await self._requests.put_document("PutObjectTagging", key, query, protocol.tagging_body(tags.items()))
 
     async def put_legal_hold(self, key: str, version_id: str, *, on: bool) -> None:
-        document = f"<LegalHold><Status>{'ON' if on else 'OFF'}</Status></LegalHold>"
+        document = protocol.legal_hold_body(on=on)
         try:
             await self._requests.put_document("PutObjectLegalHold", key, _about("legal-hold", version_id), document)
         except RefusedError as refusal:
@@ -121,8 +104,7 @@ class S3Bucket:
                 raise
 
     async def put_retention(self, key: str, version_id: str, retention: Retention, *, bypass_governance: bool) -> None:
-        until = retention.until.isoformat()
-        document = f"<Retention><Mode>{retention.mode}</Mode><RetainUntilDate>{until}</RetainUntilDate></Retention>"
+        document = protocol.retention_body(retention.mode, retention.until.isoformat())
         headers = {"x-amz-bypass-governance-retention": "true"} if bypass_governance else {}
         await self._requests.put_document("PutObjectRetention", key, _about("retention", version_id), document, headers)
 

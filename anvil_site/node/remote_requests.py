@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-import base64
-import hashlib
 from collections.abc import Callable, Mapping
-from typing import Final
+from typing import Final, TypeVar
 
+from anvil.s3.failures import MalformedResponse
+from anvil.s3.protocol import content_md5
 from anvil_site.node.remote_store import Answer, Endpoint, Pieces, RemoteRefused, RemoteStores, Unreachable
 from dataplane.jobs.replication_attempt import DestinationDownError, NotReplicatedError, without_key
 from dataplane.lifecycle.replication import ReplicationRule
+
+_Parsed = TypeVar("_Parsed")
 
 VERSION_ID: Final = "x-amz-version-id"
 _DOWN_CODES: Final = frozenset(
@@ -78,12 +80,17 @@ class BucketRequests:
         operation: str,
         key: str,
         query: Mapping[str, str],
-        document: str,
+        body: bytes,
         headers: Mapping[str, str] | None = None,
     ) -> None:
-        body = document.encode()
-        digest = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
-        await self.send(operation, "PUT", key, query, headers={"content-md5": digest, **(headers or {})}, body=body)
+        await self.send(operation, "PUT", key, query, headers={**content_md5(body), **(headers or {})}, body=body)
+
+    def parse(self, operation: str, response: Answer, read: Callable[[bytes], _Parsed]) -> _Parsed:
+        """Parse a response body with `read`. Raise `DestinationDownError` if it is malformed."""
+        try:
+            return read(response.body)
+        except MalformedResponse:
+            raise self.not_s3(operation) from None
 
     def not_s3(self, operation: str) -> DestinationDownError:
         """Return the error for a response that lacks what S3 puts in it."""

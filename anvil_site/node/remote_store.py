@@ -7,23 +7,14 @@ import hashlib
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass
-from datetime import UTC, datetime
-from functools import cached_property
 from typing import Final
 from urllib.request import getproxies_environment, proxy_bypass_environment  # type: ignore[attr-defined]
-from xml.etree.ElementTree import Element
 
 import aiohttp
-from defusedxml import DefusedXmlException, ElementTree
 from yarl import URL
 
-from anvil.s3.request_signing import (
-    UNSIGNED_PAYLOAD,
-    Credential,
-    encoded_path,
-    encoded_query,
-    signed_headers,
-)
+from anvil.s3.protocol import build_request, is_error_document, read_error
+from anvil.s3.request_signing import UNSIGNED_PAYLOAD, Credential, encoded_path, encoded_query
 from dataplane.transport.name_lookup import LastingResolver
 
 CONNECT_SECONDS: Final = 5.0
@@ -62,27 +53,6 @@ class Endpoint:
 class Answer:
     headers: Mapping[str, str]
     body: bytes
-
-    @cached_property
-    def root(self) -> Element | None:
-        """The XML document, or None if the body is not one. A slow store sends white space before it."""
-        try:
-            root: Element = ElementTree.fromstring(self.body.lstrip())
-        except (ElementTree.ParseError, DefusedXmlException):
-            return None
-        return root
-
-    def text(self, name: str) -> str:
-        """Return the text of a child of the root element, or "" if there is none."""
-        return "" if self.root is None else text_of(self.root, name)
-
-
-def local_name(element: Element) -> str:
-    return element.tag.rpartition("}")[2]
-
-
-def text_of(parent: Element, name: str) -> str:
-    return next((child.text or "" for child in parent if local_name(child) == name), "")
 
 
 def proxy_for(url: URL) -> str | None:
@@ -130,27 +100,20 @@ class RemoteStores:
         `path` is the unencoded `/bucket/key`. `size` is the length of a streamed body.
         """
         base = URL(endpoint.url)
-        target, written = encoded_path(base.path.rstrip("/") + path), encoded_query((query or {}).items())
         length = len(body) if isinstance(body, bytes) else size or 0
         sent = body if isinstance(body, bytes) else _Sent(body)
-        lines = signed_headers(
+        host = endpoint.url.split("://", 1)[1].split("/", 1)[0]
+        payload = hashlib.sha256(body).hexdigest() if isinstance(body, bytes) else UNSIGNED_PAYLOAD
+        target, lines = build_request(
             endpoint.credential,
             endpoint.region,
             method=method,
-            path=target,
-            query=written,
-            headers={
-                **(headers or {}),
-                "host": endpoint.url.split("://", 1)[1].split("/", 1)[0],
-                "x-amz-content-sha256": hashlib.sha256(body).hexdigest()
-                if isinstance(body, bytes)
-                else UNSIGNED_PAYLOAD,
-            },
-            now=datetime.now(UTC),
+            path=encoded_path(base.path.rstrip("/") + path),
+            query=encoded_query((query or {}).items()),
+            headers={**(headers or {}), "host": host, "x-amz-content-sha256": payload},
+            length=length,
         )
-        if length or method in ("PUT", "POST"):
-            lines["content-length"] = str(length)
-        url = URL(f"{base.origin()}{target}{'?' if written else ''}{written}", encoded=True)
+        url = URL(f"{base.origin()}{target}", encoded=True)
         try:
             async with (
                 asyncio.timeout(2 * SILENCE_SECONDS + length / SLOWEST_BYTES_PER_SECOND),
@@ -163,10 +126,9 @@ class RemoteStores:
             if isinstance(sent, _Sent) and sent.failure is not None:  # the body's, not the endpoint's
                 raise sent.failure from error
             raise Unreachable(f"{endpoint.url} does not answer: {_cause(error)}") from error
-        # S3 may send the status 200 before it knows that it fails.
-        if reply.status >= 300 or (answer.root is not None and local_name(answer.root) == "Error"):
-            code = answer.text("Code") or f"{reply.status} {reply.reason}"
-            raise RemoteRefused(reply.status, code, answer.text("Message"))
+        if reply.status >= 300 or is_error_document(answer.body):
+            failure = read_error(reply.status, answer.body)
+            raise RemoteRefused(reply.status, failure.code or f"{reply.status} {reply.reason}", failure.message)
         return answer
 
 

@@ -11,8 +11,8 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Final
 from urllib.parse import quote, urlencode
-from xml.sax.saxutils import escape
 
+from anvil.s3.protocol import complete_upload_body, read_write_result
 from anvil_site.node.remote_requests import VERSION_ID, BucketRequests, RefusedError
 from anvil_site.node.remote_store import Answer
 from dataplane.contracts import Checksum, ChecksumAlgorithm, ObjectVersion
@@ -65,7 +65,7 @@ async def _put_parts(
     elif checksum is not None and not _follows_from_parts(source):
         closing[REPLICA_CHECKSUM] = f"{checksum.algorithm.value}:{checksum.value}"
     try:
-        start, lines = 0, []
+        start, parts = 0, []
         for part in source.parts:
             sent = part.checksum if by_parts else None
             answer = await requests.send(
@@ -77,19 +77,19 @@ async def _put_parts(
                 body=attempt.delegate.read(source, start, start + part.size),
                 size=part.size,
             )
-            proof = "" if sent is None else f"<{_element(sent)}>{sent.value}</{_element(sent)}>"
-            etag = escape(answer.headers.get("etag", ""))
-            lines.append(f"<Part><PartNumber>{part.number}</PartNumber><ETag>{etag}</ETag>{proof}</Part>")
+            checksums = {} if sent is None else {sent.algorithm.value: sent.value}
+            parts.append((part.number, answer.headers.get("etag", ""), checksums))
             start += part.size
-        document = f"<CompleteMultipartUpload>{''.join(lines)}</CompleteMultipartUpload>".encode()
+        document = complete_upload_body(parts)
         done = await requests.send("CompleteMultipartUpload", "POST", key, upload, headers=closing, body=document)
     except BaseException:
         with suppress(NotReplicatedError):  # The first failure is the one to report.
             await asyncio.shield(requests.send("AbortMultipartUpload", "DELETE", key, upload))
         raise
-    if not done.text("ETag"):
+    result = requests.parse("CompleteMultipartUpload", done, read_write_result)
+    if not result.etag:
         raise requests.not_s3("CompleteMultipartUpload")
-    return done, checksum is None or by_parts or done.text(_element(checksum)) == checksum.value
+    return done, checksum is None or by_parts or result.checksums.get(checksum.algorithm.value) == checksum.value
 
 
 async def _create_upload(
@@ -113,7 +113,7 @@ async def _create_upload(
     answer = answer or await requests.send(
         "CreateMultipartUpload", "POST", source.key, {"uploads": ""}, headers=headers
     )
-    if not (upload_id := answer.text("UploadId")):
+    if not (upload_id := requests.parse("CreateMultipartUpload", answer, read_write_result).upload_id):
         raise requests.not_s3("CreateMultipartUpload")
     return {"uploadId": upload_id}, by_parts
 
@@ -132,7 +132,7 @@ async def _completed_version(requests: BucketRequests, attempt: Attempt, answer:
         return version_id
     for named in (attempt.replica_id, None):
         found = await _head(requests, attempt.key, named)
-        if found.get("etag") == answer.text("ETag"):
+        if found.get("etag") == read_write_result(answer.body).etag:
             return found.get(VERSION_ID) or UNVERSIONED
     return UNVERSIONED
 
@@ -142,10 +142,6 @@ async def _head(requests: BucketRequests, key: str, version_id: str | None) -> M
         return (await requests.send("HeadObject", "HEAD", key, {"versionId": version_id} if version_id else {})).headers
     except RefusedError:
         return {}
-
-
-def _element(checksum: Checksum) -> str:
-    return f"Checksum{checksum.algorithm.value.upper()}"
 
 
 def _proof(etag: str, checksum: Checksum | None) -> dict[str, str]:

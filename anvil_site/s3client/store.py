@@ -7,18 +7,15 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
-from datetime import datetime
 from email.utils import parsedate_to_datetime
-from typing import Any, Final, NamedTuple
-from urllib.parse import quote, unquote_plus
-from xml.etree.ElementTree import fromstring
+from typing import Final, NamedTuple
+from urllib.parse import quote
 
-from defusedxml import ElementTree
-
+from anvil.s3 import protocol
 from anvil.s3.connection import Body, Connection, Reply
 from anvil.s3.endpoints import DEFAULT_REGION
 from anvil.s3.failures import CommandFailed, NotThere, Refused
-from anvil_site.s3client.checksums import content_md5
+from anvil.s3.protocol import DeleteTarget, StoredPart
 from anvil_site.s3client.names import as_path
 from anvil_site.s3client.part_plan import Span
 
@@ -65,14 +62,6 @@ class Folder:
     prefix: str
 
 
-@dataclass(frozen=True, slots=True)
-class StoredPart:
-    number: int
-    size: int
-    etag: str
-    crc32: str
-
-
 class Store:
     def __init__(self, connection: Connection) -> None:
         self._ask = connection.ask
@@ -81,41 +70,32 @@ class Store:
 
     def buckets(self) -> list[tuple[str, float]]:
         """Return the name and creation time of each bucket."""
-        found = document_of(self._ask("GET", "/")).iter("Bucket")
-        return [(one.findtext("Name") or "", _moment(one.findtext("CreationDate"))) for one in found]
+        return [(name, created.timestamp()) for name, created in protocol.read_buckets(self._ask("GET", "/").body)]
 
     def make_bucket(self, bucket: str, headers: Mapping[str, str] | None = None) -> None:
         region = self.connection.endpoint.region
-        place = f"<LocationConstraint>{_xml_text(region)}</LocationConstraint>"
-        body = "" if region == DEFAULT_REGION else f"<CreateBucketConfiguration>{place}</CreateBucketConfiguration>"
-        self._ask("PUT", f"/{bucket}", headers=headers, body=body.encode())
+        body = b"" if region == DEFAULT_REGION else protocol.create_bucket_body(region)
+        self._ask("PUT", f"/{bucket}", headers=headers, body=body)
 
     def remove_bucket(self, bucket: str) -> None:
         self._ask("DELETE", f"/{bucket}")
 
     def entries(self, place: Place, *, delimiter: str = "", page_size: int = 0) -> Iterator[StoredObject | Folder]:
         """List page by page, in the store's order. Most stores sort by key, but SeaweedFS does not."""
-        query = {"list-type": "2", "prefix": place.key, "encoding-type": "url"}
-        if delimiter:
-            query["delimiter"] = delimiter
-        if page_size:
-            query["max-keys"] = str(page_size)
+        query = protocol.objects_query(place.key, delimiter=delimiter, limit=page_size)
         while True:
-            page = _expected(self._ask("GET", f"/{place.bucket}", query), "ListBucketResult")
-            decoded = unquote_plus if page.findtext("EncodingType") == "url" else str
-            found: list[StoredObject | Folder] = [
-                StoredObject(
-                    decoded(one.findtext("Key") or ""),
-                    int(one.findtext("Size") or 0),
-                    _moment(one.findtext("LastModified")),
-                    (one.findtext("ETag") or "").strip('"'),
+            page = protocol.read_objects(self._ask("GET", f"/{place.bucket}", query).body)
+            if page.root_tag not in ("ListBucketResult", "ListBucketV2Result"):  # It would look like an empty bucket.
+                raise CommandFailed(
+                    f"the endpoint answers with {page.root_tag!r} instead of ListBucketResult: check its URL"
                 )
-                for one in page.iter("Contents")
+            found: list[StoredObject | Folder] = [
+                StoredObject(one.key, one.size, one.modified.timestamp(), one.etag) for one in page.objects
             ]
-            found += [Folder(decoded(one.findtext("Prefix") or "")) for one in page.iter("CommonPrefixes")]
+            found += map(Folder, page.folders)
             yield from sorted(found, key=_name) if delimiter else found
-            token = page.findtext("NextContinuationToken")
-            if page.findtext("IsTruncated") != "true":
+            token = page.next_token
+            if not page.is_truncated:
                 return
             if not token or token == query.get("continuation-token"):
                 raise CommandFailed(f"the listing of {place.bucket} is incomplete: the store does not continue it")
@@ -143,10 +123,10 @@ class Store:
         question = (place.bucket, _irregularities(probe))
         if question not in self._keeps_keys:
             target = Place(place.bucket, probe)
-            started = document_of(self._ask("POST", f"/{target}", {"uploads": ""}))
+            started = protocol.read_write_result(self._ask("POST", f"/{target}", {"uploads": ""}).body)
             with suppress(Refused):
-                self.abort_upload(Upload(target, started.findtext("UploadId") or ""))
-            self._keeps_keys[question] = _irregularities(started.findtext("Key") or probe) == question[1]
+                self.abort_upload(Upload(target, started.upload_id))
+            self._keeps_keys[question] = _irregularities(started.key or probe) == question[1]
         return self._keeps_keys[question]
 
     def listed(self, place: Place) -> StoredObject | None:
@@ -155,8 +135,7 @@ class Store:
         return first if isinstance(first, StoredObject) and first.key == place.key else None
 
     def tags(self, place: Place) -> dict[str, str]:
-        found = document_of(self._ask("GET", f"/{place}", {"tagging": ""})).iter("Tag")
-        return {one.findtext("Key") or "": one.findtext("Value") or "" for one in found}
+        return protocol.read_tags(self._ask("GET", f"/{place}", {"tagging": ""}).body)
 
     def head(self, place: Place) -> tuple[StoredObject, Reply]:
         """Send a HEAD request and return the object's description and the response. Raises `NotThere` if missing."""
@@ -194,7 +173,7 @@ class Store:
     def copy(self, source: Place, place: Place, etag: str = "", headers: Mapping[str, str] | None = None) -> str:
         """Copy an object on the server and return the copy's ETag. If `etag` is given, the source must match it."""
         reply = self._ask("PUT", f"/{place}", headers={**(headers or {}), **_copy_source(source, etag)})
-        return (document_of(reply).findtext("ETag") or "").strip('"')
+        return protocol.read_write_result(reply.body).etag.strip('"')
 
     def delete(self, place: Place, etag: str = "") -> None:
         self._ask("DELETE", f"/{place}", headers={"if-match": f'"{etag}"'} if etag else None)
@@ -206,24 +185,22 @@ class Store:
 
         Return the keys that remain, each with `CODE: MESSAGE`.
         """
-        etags, errors, elements = etags or {}, [], []
+        etags, errors, targets = etags or {}, [], []
         for key in keys:
             etag = etags.get(key, "")
             if not _NOT_IN_XML.search(key):
-                condition = f'<ETag>"{_xml_text(etag)}"</ETag>' if etag else ""
-                elements.append(f"<Object><Key>{_escaped(key)}</Key>{condition}</Object>")
+                targets.append(DeleteTarget(key, etag=etag))
                 continue
             try:
                 self.delete(Place(bucket, key), etag)
             except Refused as error:
                 errors.append((key, str(error)))
-        if not elements:
+        if not targets:
             return errors
-        body = f"<Delete><Quiet>true</Quiet>{''.join(elements)}</Delete>".encode()
-        headers = {"content-md5": content_md5((body,))}
-        reply = self._ask("POST", f"/{bucket}", {"delete": ""}, headers=headers, body=body)
-        for one in document_of(reply).iter("Error"):
-            key, reason = one.findtext("Key") or "", f"{one.findtext('Code')}: {one.findtext('Message')}"
+        body = protocol.delete_body(targets)
+        reply = self._ask("POST", f"/{bucket}", {"delete": ""}, headers=protocol.content_md5(body), body=body)
+        for key, code, message in protocol.read_delete_failures(reply.body):
+            reason = f"{code}: {message}"
             if key not in keys:
                 raise CommandFailed(f"the store did not delete {key!r}, which is none of the keys sent: {reason}")
             errors.append((key, reason))
@@ -231,7 +208,7 @@ class Store:
 
     def start_upload(self, place: Place, headers: Mapping[str, str]) -> Upload:
         reply = self._ask("POST", f"/{place}", {"uploads": ""}, headers=headers)
-        return Upload(place, document_of(reply).findtext("UploadId") or "")
+        return Upload(place, protocol.read_write_result(reply.body).upload_id)
 
     def put_part(self, upload: Upload, number: int, body: Body, size: int, headers: Mapping[str, str]) -> str:
         """Upload one part and return its ETag."""
@@ -241,39 +218,26 @@ class Store:
     def copy_part(self, source: Place, upload: Upload, span: Span, etag: str = "") -> StoredPart:
         headers = {**_copy_source(source, etag), "x-amz-copy-source-range": span.range}
         query = {"partNumber": str(span.number), "uploadId": upload.identifier}
-        made = document_of(self._ask("PUT", f"/{upload.place}", query, headers=headers))
-        return StoredPart(span.number, span.length, made.findtext("ETag") or "", made.findtext("ChecksumCRC32") or "")
+        made = protocol.read_write_result(self._ask("PUT", f"/{upload.place}", query, headers=headers).body)
+        return StoredPart(span.number, span.length, made.etag, made.checksums.get("crc32", ""))
 
     def parts(self, upload: Upload) -> Iterator[StoredPart]:
         """Yield the uploaded parts. Raises `NotThere` if the upload was completed or aborted."""
         query = {"uploadId": upload.identifier}
         while True:
-            page = document_of(self._ask("GET", f"/{upload.place}", query))
-            for one in page.iter("Part"):
-                yield StoredPart(
-                    int(one.findtext("PartNumber") or 0),
-                    int(one.findtext("Size") or 0),
-                    one.findtext("ETag") or "",
-                    one.findtext("ChecksumCRC32") or "",
-                )
-            marker = page.findtext("NextPartNumberMarker")
-            if page.findtext("IsTruncated") != "true" or not marker:
+            parts, marker = protocol.read_parts(self._ask("GET", f"/{upload.place}", query).body)
+            yield from parts
+            if not marker:
                 return
             query["part-number-marker"] = marker
 
     def complete_upload(
         self, upload: Upload, parts: Sequence[StoredPart], headers: Mapping[str, str] | None = None
-    ) -> Any:
-        """Complete a multipart upload and return the parsed XML response."""
-        lines = "".join(
-            f"<Part><PartNumber>{part.number}</PartNumber><ETag>{_xml_text(part.etag)}</ETag>"
-            + (f"<ChecksumCRC32>{part.crc32}</ChecksumCRC32></Part>" if part.crc32 else "</Part>")
-            for part in parts
-        )
-        body = f"<CompleteMultipartUpload>{lines}</CompleteMultipartUpload>".encode()
-        return document_of(
-            self._ask("POST", f"/{upload.place}", {"uploadId": upload.identifier}, headers=headers, body=body)
-        )
+    ) -> str:
+        """Complete a multipart upload and return the object's ETag as the store sent it."""
+        body = protocol.complete_upload_body((part.number, part.etag, {"crc32": part.crc32}) for part in parts)
+        reply = self._ask("POST", f"/{upload.place}", {"uploadId": upload.identifier}, headers=headers, body=body)
+        return protocol.read_write_result(reply.body).etag
 
     def abort_upload(self, upload: Upload) -> None:
         self._ask("DELETE", f"/{upload.place}", {"uploadId": upload.identifier})
@@ -296,38 +260,5 @@ def _copy_source(place: Place, etag: str) -> dict[str, str]:
     return {"x-amz-copy-source": quote(f"/{place}", safe="/-._~"), **condition}
 
 
-def document_of(reply: Reply) -> Any:
-    """Parse an XML response, removing the S3 namespace because some stores omit it."""
-    text = reply.body.replace(b' xmlns="http://s3.amazonaws.com/doc/2006-03-01/"', b"", 1)
-    declares_nothing = b"<!" not in text and b"\0" not in text  # UTF-16 would hide a declaration between zeros
-    try:
-        # Without entities there is nothing to defuse, and the parser in C is five times as fast.
-        return fromstring(text) if declares_nothing else ElementTree.fromstring(text)  # noqa: S314
-    except ElementTree.ParseError as error:
-        raise CommandFailed(f"the endpoint does not answer as S3 does ({error}): check its URL") from error
-
-
-def _expected(reply: Reply, tag: str) -> Any:
-    """Parse a response and require the root element `tag`. Any other document would look like an empty result."""
-    document = document_of(reply)
-    if document.tag not in (tag, f"{tag.removesuffix('Result')}V2Result"):
-        raise CommandFailed(f"the endpoint answers with {document.tag!r} instead of {tag}: check its URL")
-    return document
-
-
-def _moment(text: str | None) -> float:
-    return datetime.fromisoformat(text).timestamp() if text else 0.0
-
-
 def _name(entry: StoredObject | Folder) -> str:
     return entry.key if isinstance(entry, StoredObject) else entry.prefix
-
-
-def _escaped(key: str) -> str:
-    """Escape a key for XML. Control characters become references, because parsers normalize literal line breaks."""
-    return "".join(f"&#{ord(one)};" if one < " " else one for one in _xml_text(key))
-
-
-def _xml_text(text: str) -> str:
-    """Escape text for XML. This avoids `xml.sax.saxutils`, which imports all of urllib."""
-    return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")

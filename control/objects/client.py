@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
-from control.objects.documents import Folder, VersionPage, read_error, read_folder, read_versions
+from anvil.s3 import protocol
+from anvil.s3.protocol import ObjectPage, VersionPage
 from control.objects.port import StoreAccess, StoreReply, StoreRequest
 from control.objects.signing import SigningKey, object_path, presign
 
@@ -40,22 +41,22 @@ class BucketObjects:
     access: StoreAccess
     client_host: str = ""
 
-    def list_folder(self, prefix: str, *, token: str = "", limit: int) -> Folder:
+    def list_folder(self, prefix: str, *, token: str = "", limit: int) -> ObjectPage:
         """List one page of folders and objects under `prefix` in byte order, continuing from `token`."""
-        query = [("list-type", "2"), ("delimiter", FOLDER_END), ("encoding-type", "url"), ("max-keys", str(limit))]
-        query += [(name, value) for name, value in (("prefix", prefix), ("continuation-token", token)) if value]
-        return read_folder(self.ask("GET", query=query).body)
+        return self.list_objects(protocol.objects_query(prefix or None, delimiter=FOLDER_END, limit=limit, token=token))
 
     def list_deleted(self, prefix: str, *, after: tuple[str, str], limit: int) -> VersionPage:
         """List the current delete markers among the next `limit` versions. Folders are not filtered."""
-        query = [("versions", ""), ("delimiter", FOLDER_END), ("encoding-type", "url"), ("max-keys", str(limit))]
-        query += [("prefix", prefix)] if prefix else []
-        if after[0]:
-            query.append(("key-marker", after[0]))
-            query += [("version-id-marker", after[1])] if after[1] else []
-        page = read_versions(self.ask("GET", query=query).body)
+        query = protocol.versions_query(prefix or None, delimiter=FOLDER_END, limit=limit, after=after)
+        page = self.list_versions(query)
         hiding = tuple(version for version in page.versions if version.is_marker and version.is_latest)
-        return replace(page, versions=hiding)
+        return page._replace(versions=hiding)
+
+    def list_objects(self, query: Mapping[str, str]) -> ObjectPage:
+        return protocol.read_objects(self.ask("GET", query=list(query.items())).body)
+
+    def list_versions(self, query: Mapping[str, str]) -> VersionPage:
+        return protocol.read_versions(self.ask("GET", query=list(query.items())).body)
 
     def ask(
         self,
@@ -75,8 +76,9 @@ class BucketObjects:
         if method in ("PUT", "POST"):
             sent["content-length"] = str(len(body))
         reply = self.access.send(StoreRequest(method, target, sent, body, self.client_host))
-        if reply.status >= 300:
-            raise StoreRefusal(reply.status, *read_error(reply.body))
+        if reply.status >= 300 or (method != "GET" and protocol.is_error_document(reply.body)):
+            error = protocol.read_error(reply.status, reply.body)
+            raise StoreRefusal(error.status, error.code, error.message)
         return reply
 
     def url(

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from anvil.s3.protocol import objects_query, versions_query
 from control.objects.client import BucketObjects
 from control.objects.details import MAX_DELETES, delete
-from control.objects.documents import read_folder, read_versions
 
 Cursor = tuple[str, str]
 """A position in the listing: the last key and, when deleting all versions, its version ID."""
@@ -36,18 +36,12 @@ def delete_below(objects: BucketObjects, prefix: str, after: Cursor, *, all_vers
 
 
 def _objects(objects: BucketObjects, prefix: str, after: Cursor) -> tuple[list[Cursor], Cursor | None]:
-    query = [("list-type", "2"), ("encoding-type", "url"), ("max-keys", str(MAX_DELETES)), ("prefix", prefix)]
-    if after[0]:
-        query.append(("start-after", after[0]))
-    page = read_folder(objects.ask("GET", query=query).body)
+    page = objects.list_objects(objects_query(prefix, limit=MAX_DELETES, after=after[0]))
     items = [(each.key, "") for each in page.objects]
     return items, items[-1] if page.next_token and items else None
 
 
 def _versions(objects: BucketObjects, prefix: str, after: Cursor) -> tuple[list[Cursor], Cursor | None]:
-    query = [("versions", ""), ("encoding-type", "url"), ("max-keys", str(MAX_DELETES)), ("prefix", prefix)]
-    if after[0]:
-        query += [("key-marker", after[0]), ("version-id-marker", after[1])]
-    page = read_versions(objects.ask("GET", query=query).body)
+    page = objects.list_versions(versions_query(prefix, limit=MAX_DELETES, after=after))
     items = [(each.key, each.id) for each in page.versions]
     return items, (page.next_key, page.next_version) if page.next_key else None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import hashlib
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -12,10 +11,10 @@ from email.utils import parsedate_to_datetime
 from http import HTTPStatus
 from typing import Final
 from urllib.parse import quote, unquote, urlencode
-from xml.sax.saxutils import escape
 
+from anvil.s3 import protocol
+from anvil.s3.protocol import DeleteTarget, Version
 from control.objects.client import BucketObjects, StoreRefusal
-from control.objects.documents import Version, read_acl_headers, read_delete_errors, read_tags, read_versions
 from control.objects.signing import object_path
 
 METADATA: Final = "x-amz-meta-"
@@ -84,18 +83,16 @@ def versions_of(objects: BucketObjects, key: str) -> list[Version]:
 
     Longer keys with the same prefix sort after it and are filtered out.
     """
-    query = [("versions", ""), ("prefix", key), ("encoding-type", "url"), ("max-keys", str(MAX_VERSIONS))]
-    page = read_versions(objects.ask("GET", query=query).body)
+    page = objects.list_versions(protocol.versions_query(key, limit=MAX_VERSIONS))
     return [version for version in page.versions if version.key == key]
 
 
 def tags_of(objects: BucketObjects, key: str, version: str = "") -> dict[str, str]:
-    return read_tags(objects.ask("GET", key, query=[("tagging", ""), *_of_version(version)]).body)
+    return protocol.read_tags(objects.ask("GET", key, query=[("tagging", ""), *_of_version(version)]).body)
 
 
 def set_tags(objects: BucketObjects, key: str, tags: Sequence[tuple[str, str]]) -> None:
-    lines = "".join(f"<Tag><Key>{escape(name)}</Key><Value>{escape(value)}</Value></Tag>" for name, value in tags)
-    send_document(objects, "PUT", key, "tagging", f"<Tagging><TagSet>{lines}</TagSet></Tagging>")
+    send_document(objects, "PUT", key, "tagging", protocol.tagging_body(tags))
 
 
 def link_target(objects: BucketObjects, found: Details) -> str | None:
@@ -153,7 +150,7 @@ def _acl_of(objects: BucketObjects, key: str, version: str = "") -> dict[str, st
             raise
         reason = "Nothing was changed: to keep the object's ACL, this identity needs s3:GetObjectAcl."
         raise StoreRefusal(refusal.status, refusal.code, reason) from None
-    return read_acl_headers(reply.body)
+    return protocol.read_acl_headers(reply.body)
 
 
 def delete(objects: BucketObjects, items: Sequence[tuple[str, str]]) -> list[str]:
@@ -161,12 +158,9 @@ def delete(objects: BucketObjects, items: Sequence[tuple[str, str]]) -> list[str
 
     In a versioned bucket, an empty version creates a delete marker.
     """
-    lines = "".join(
-        f"<Object><Key>{_written(key)}</Key>{f'<VersionId>{escape(version)}</VersionId>' if version else ''}</Object>"
-        for key, version in items
-    )
-    body = send_document(objects, "POST", "", "delete", f"<Delete><Quiet>true</Quiet>{lines}</Delete>")
-    return read_delete_errors(body)
+    body = protocol.delete_body(DeleteTarget(key, version) for key, version in items)
+    failures = protocol.read_delete_failures(send_document(objects, "POST", "", "delete", body))
+    return [f"{failure.key}: {failure.message}" for failure in failures]
 
 
 def send_document(
@@ -174,24 +168,17 @@ def send_document(
     method: str,
     key: str,
     subresource: str,
-    document: str,
+    body: bytes,
     *,
     version: str = "",
     headers: Mapping[str, str] | None = None,
 ) -> bytes:
-    body = document.encode()
-    digest = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
-    sent = {"content-md5": digest, **(headers or {})}
+    sent = {**protocol.content_md5(body), **(headers or {})}
     return objects.ask(method, key, query=[(subresource, ""), *_of_version(version)], headers=sent, body=body).body
 
 
 def _of_version(version: str) -> list[tuple[str, str]]:
     return [("versionId", version)] if version else []
-
-
-def _written(text: str) -> str:
-    """Escape text for XML, including line breaks and tabs, which parsers could otherwise normalize."""
-    return escape(text, {"\r": "&#13;", "\n": "&#10;", "\t": "&#9;"})
 
 
 def tags_if_allowed(objects: BucketObjects, key: str, version: str = "") -> dict[str, str] | None:

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Final
-from xml.sax.saxutils import escape
 
+from anvil.s3.protocol import legal_hold_body, retention_body
 from control.objects.client import BucketObjects, StoreRefusal
 from control.objects.details import send_document
 
@@ -52,18 +52,17 @@ def set_retention(objects: BucketObjects, key: str, version: str, mode: str, unt
 
     With `bypass`, a governance retention can be shortened if the identity has permission.
     """
-    document = ""
+    end = ""
     if mode:
         try:
             end = datetime.fromisoformat(until).strftime("%Y-%m-%dT%H:%M:%SZ")
         except ValueError:
             raise StoreRefusal(400, "", f"A retention needs a date and a time; {until!r} is none.") from None
-        document = f"<Mode>{escape(mode)}</Mode><RetainUntilDate>{end}</RetainUntilDate>"
     headers = {"x-amz-bypass-governance-retention": "true"} if bypass else {}
-    body = f"<Retention>{document}</Retention>"
+    body = retention_body(mode, end)
     send_document(objects, "PUT", key, "retention", body, version=version, headers=headers)
 
 
 def set_legal_hold(objects: BucketObjects, key: str, version: str, *, on: bool) -> None:
-    body = f"<LegalHold><Status>{'ON' if on else 'OFF'}</Status></LegalHold>"
+    body = legal_hold_body(on=on)
     send_document(objects, "PUT", key, "legal-hold", body, version=version)

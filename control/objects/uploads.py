@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any, Final
 
+from anvil.s3.protocol import read_parts, read_write_result
 from control.objects.client import BucketObjects, StoreRefusal
-from control.objects.documents import read_parts, read_upload_id
 from control.objects.previews import OCTETS
 
 MIB: Final = 1024 * 1024
@@ -47,7 +47,7 @@ class Uploads:
             return self.whole(key)
         headers = {} if content_type in OCTETS else {"content-type": content_type}
         reply = self.objects.ask("POST", key, query=[("uploads", "")], headers=headers)
-        return {"upload": read_upload_id(reply.body), "part_bytes": part_bytes(size)}
+        return {"upload": read_write_result(reply.body).upload_id, "part_bytes": part_bytes(size)}
 
     def whole(self, key: str) -> dict[str, Any]:
         return {"url": self._url("PUT", key)}
@@ -58,16 +58,16 @@ class Uploads:
     def parts(self, key: str, upload_id: str) -> dict[str, Any]:
         """Return the ETags of the uploaded parts by number, or `{"gone": true}` if the upload no longer exists."""
         found: dict[int, str] = {}
-        marker = 0
+        marker = "0"
         while True:
-            query = [("uploadId", upload_id), ("max-parts", str(_PAGE_OF_PARTS)), ("part-number-marker", str(marker))]
+            query = [("uploadId", upload_id), ("max-parts", str(_PAGE_OF_PARTS)), ("part-number-marker", marker)]
             try:
                 page, marker = read_parts(self.objects.ask("GET", key, query=query).body)
             except StoreRefusal as refusal:
                 if refusal.code == "NoSuchUpload":
                     return {"gone": True}
                 raise
-            found |= page
+            found |= {part.number: part.etag for part in page}
             if not marker or len(found) >= MAX_PARTS:
                 return {"parts": found}
 

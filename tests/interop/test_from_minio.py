@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from anvil_site.importing.documents import content_md5
+from anvil.s3.protocol import content_md5
 from tests.interop.test_anvil_command import ANVIL
 from tests.support.bucket_policies import statement
 from tests.support.manual.blocks import shell_block

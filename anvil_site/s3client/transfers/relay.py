@@ -10,8 +10,9 @@ from urllib.parse import quote, urlencode
 
 from anvil.s3.connection import Reply
 from anvil.s3.failures import CommandFailed, Hopeless, Refused
+from anvil.s3.protocol import StoredPart
 from anvil_site.s3client.part_plan import SMALL_BYTES, Span, spans
-from anvil_site.s3client.store import LINK_HEADER, Place, Store, StoredObject, StoredPart, Upload
+from anvil_site.s3client.store import LINK_HEADER, Place, Store, StoredObject, Upload
 from anvil_site.s3client.transfers.download import Downloader, read_span
 from anvil_site.s3client.transfers.upload import IN_PARTS, Advance, Uploader, Written
 

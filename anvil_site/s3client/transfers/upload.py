@@ -16,9 +16,10 @@ from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
 
 from anvil.s3.failures import CommandFailed, NotThere
+from anvil.s3.protocol import StoredPart
 from anvil_site.s3client import checksums
 from anvil_site.s3client.part_plan import LARGEST_OBJECT_BYTES, MOST_PARTS, SMALL_BYTES, Span, spans
-from anvil_site.s3client.store import Place, Store, StoredPart, Upload
+from anvil_site.s3client.store import Place, Store, Upload
 from anvil_site.s3client.transfers.fingerprints import Fingerprint, blocks
 from anvil_site.s3client.transfers.locks import locked_file
 from anvil_site.s3client.transfers.workers import Workers
@@ -119,7 +120,7 @@ class Uploader:
         """
         size = sum(part.size for part in parts)
         try:
-            return Written(size, (self.store.complete_upload(upload, parts).findtext("ETag") or "").strip('"'))
+            return Written(size, self.store.complete_upload(upload, parts).strip('"'))
         except NotThere as error:
             found = self.store.find(upload.place)
             expected = Written(size, checksums.multipart_etag(part.etag for part in parts))

@@ -18,13 +18,8 @@ from urllib.parse import urlsplit
 
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.failures import CommandFailed, Hopeless, NotThere, Refused, RefusedAlways
-from anvil.s3.request_signing import (
-    UNSIGNED_PAYLOAD,
-    encoded_path,
-    encoded_query,
-    presigned_query,
-    signed_headers,
-)
+from anvil.s3.protocol import build_request, is_error_document, read_error
+from anvil.s3.request_signing import UNSIGNED_PAYLOAD, encoded_path, encoded_query, presigned_query
 from anvil.s3.routes import SILENCE_SECONDS, Route, Router
 from anvil.s3.wire import Answer, request_head
 
@@ -45,8 +40,6 @@ _FATAL_CODES: Final = {
 _CREDENTIAL_CODES: Final = frozenset(("ExpiredToken", "InvalidAccessKeyId", "InvalidToken", "SignatureDoesNotMatch"))
 _REDIRECT_STATUSES: Final = frozenset((301, 302, 307, 400))
 _REGION: Final = re.compile(r"[A-Za-z0-9_-]{1,63}")
-_ERROR_DOCUMENT: Final = re.compile(rb"\s*(?:<\?xml[^>]*>\s*)?<Error[\s>]")
-_STATUS_OF_LATE_ERROR: Final = {"InternalError": 500, "ServiceUnavailable": 503, "SlowDown": 503, "NoSuchUpload": 404}
 
 
 @dataclass(frozen=True, slots=True)
@@ -286,7 +279,7 @@ class Connection:
         document = reply.read(_LARGEST_DOCUMENT_BYTES)
         if reply.length and len(document) < _LARGEST_DOCUMENT_BYTES:
             raise http.client.IncompleteRead(document, reply.length)
-        if call.method != "GET" and _ERROR_DOCUMENT.match(document):  # S3 sends 200 before a long copy has finished
+        if call.method != "GET" and is_error_document(document):
             raise _refusal(reply, document)
         return Reply(reply.status, reply.headers, document)
 
@@ -315,17 +308,18 @@ class Connection:
 
     def _write(self, opened: http.client.HTTPConnection, call: _Call) -> bool:
         """Send the request, and return whether the store took all of it."""
-        method, route, path, query, headers = call.method, call.route, call.path, call.query, call.headers
-        if (credential := self.endpoint.current_credential()) is not None:
-            now = datetime.now(UTC)
-            headers = signed_headers(
-                credential, route.region, method=method, path=path, query=query, headers=headers, now=now
-            )
-        target = f"{path}?{query}" if query else path
+        method, route = call.method, call.route
+        target, headers = build_request(
+            self.endpoint.current_credential(),
+            route.region,
+            method=method,
+            path=call.path,
+            query=call.query,
+            headers=call.headers,
+            length=call.length,
+        )
         if route.proxy and not route.is_secure:
             target, headers = f"http://{route.host}{target}", {**headers, **route.proxy.headers}
-        if call.length or method in ("PUT", "POST"):
-            headers = {**headers, "content-length": str(call.length)}
         head = request_head(method, target, headers)
         blocks = (call.body,) if isinstance(call.body, bytes) else call.body()
         if isinstance(call.body, bytes) and call.length <= _WITH_HEAD_BYTES:
@@ -345,18 +339,10 @@ def refusal(reply: http.client.HTTPResponse) -> Refused:
 
 
 def _refusal(reply: http.client.HTTPResponse, body: bytes) -> Refused:
-    from defusedxml import ElementTree  # noqa: PLC0415 - most commands see no error
-
-    code, message, region = "", "", reply.headers.get("x-amz-bucket-region", "")
-    try:
-        document = ElementTree.fromstring(body)
-        code, message = document.findtext("Code") or "", document.findtext("Message") or ""
-        region = region or document.findtext("Region") or ""
-        if name := document.findtext("ArgumentName"):
-            message = f"{name} = {document.findtext('ArgumentValue')!r}: {message}"
-    except ElementTree.ParseError:
-        pass  # the reply to HEAD has no body, and a proxy answers in HTML
-    status = reply.status if reply.status >= 300 else _STATUS_OF_LATE_ERROR.get(code, 400)
+    status, code, message, region, argument = read_error(reply.status, body)
+    region = reply.headers.get("x-amz-bucket-region") or region
+    if argument:
+        message = f"{argument}: {message}"
     if code in _FATAL_CODES:
         advice = _FATAL_CODES[code]
         return RefusedAlways(status, code, f"{message.rstrip('.')}.{advice}" if advice else message)

@@ -24,6 +24,14 @@ class Hopeless(CommandFailed):
     """A fatal error that would make every other transfer of the command fail in the same way."""
 
 
+class MalformedResponse(CommandFailed):
+    """A response body is not a valid S3 document."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__(f"the endpoint does not answer as S3 does ({reason}): check its URL")
+        self.reason = reason
+
+
 class Refused(CommandFailed):
     """The store replied with an error."""
 

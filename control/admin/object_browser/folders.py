@@ -14,6 +14,7 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
+from anvil.s3.protocol import ListedObject
 from control.admin.base import origin_of
 from control.admin.object_browser.deletions import DeletionView
 from control.admin.object_browser.page import OBJECT, ObjectView
@@ -24,7 +25,6 @@ from control.admin.search_indexes import index_urls
 from control.models import BucketPhase
 from control.objects import trail
 from control.objects.client import FOLDER_END, StoreRefusal
-from control.objects.documents import ListedObject
 from control.objects.file_names import attachment
 from control.objects.previews import download_name
 

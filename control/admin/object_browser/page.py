@@ -10,12 +10,12 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 
+from anvil.s3.protocol import Version
 from control.admin.base import origin_of
 from control.admin.object_browser.views import BucketView, may_write, page_origin, store_endpoint
 from control.objects import details, trail
 from control.objects.client import FOLDER_END, StoreRefusal
 from control.objects.details import DESCRIPTIVE, METADATA, Details
-from control.objects.documents import Version
 from control.objects.locks import MODES, lock_of, set_legal_hold, set_retention
 from control.objects.previews import TEXT_TYPE, download_name, preview_of
 

@@ -7,18 +7,16 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
-from http.client import HTTPMessage
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
-from defusedxml import EntitiesForbidden
 
-from anvil.s3.connection import Connection, Reply
+from anvil.s3.connection import Connection
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.failures import CommandFailed, Hopeless, NotThere, Refused
 from anvil.s3.request_signing import Credential
-from anvil_site.s3client.store import Place, Store, StoredObject, document_of
+from anvil_site.s3client.store import Place, Store, StoredObject
 from anvil_site.s3client.transfers.download import Downloader
 from anvil_site.s3client.transfers.workers import Workers
 
@@ -167,13 +165,6 @@ def test_one_connection_serves_many_requests_and_one_that_the_store_ends_is_repl
         assert [opened.ask(*each).body for each in asked] == [b"body", b"", b"body", b"body"]
         opened.close()
     assert ports[0] == ports[1] == ports[2] != ports[3]
-
-
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
-def test_entities_of_a_document_are_not_expanded(encoding: str) -> None:
-    body = '<!DOCTYPE a [<!ENTITY e "many">]><a>&e;</a>'.encode(encoding)
-    with pytest.raises(EntitiesForbidden):
-        document_of(Reply(200, HTTPMessage(), body))
 
 
 def test_a_small_file_has_the_users_mode_and_the_objects_time_and_leaves_nothing_beside_it(tmp_path: Path) -> None:

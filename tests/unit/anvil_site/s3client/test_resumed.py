@@ -9,14 +9,14 @@ from email.message import Message
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
-from xml.etree.ElementTree import Element
 
 import pytest
 
 from anvil.s3.connection import Reply
 from anvil.s3.failures import CommandFailed
+from anvil.s3.protocol import StoredPart
 from anvil_site.s3client.part_plan import SMALL_BYTES
-from anvil_site.s3client.store import Place, Store, StoredObject, StoredPart, Upload
+from anvil_site.s3client.store import Place, Store, StoredObject, Upload
 from anvil_site.s3client.transfers.download import Downloader
 from anvil_site.s3client.transfers.upload import Uploader
 from anvil_site.s3client.transfers.workers import Workers
@@ -47,9 +47,9 @@ class MemoryStore:
         self.kept[number] = (StoredPart(number, size, "etag", headers["x-amz-checksum-crc32"]), b"".join(body()))
         return "etag"
 
-    def complete_upload(self, upload: Upload, parts: list[StoredPart]) -> Element:
+    def complete_upload(self, upload: Upload, parts: list[StoredPart]) -> str:
         self.completed = b"".join(self.kept[part.number][1] for part in parts)
-        return Element("CompleteMultipartUploadResult")
+        return ""
 
     def head(self, place: Place) -> tuple[StoredObject, Reply]:
         return StoredObject("key", len(CONTENT), 1.0, "e"), Reply(200, cast(http.client.HTTPMessage, Message()), b"")
