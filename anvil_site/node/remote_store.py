@@ -15,6 +15,7 @@ from yarl import URL
 
 from anvil.s3.protocol import build_request, is_error_document, read_error
 from anvil.s3.request_signing import UNSIGNED_PAYLOAD, Credential, encoded_path, encoded_query
+from dataplane.net.sessions import create_session, read_body
 from dataplane.transport.name_lookup import LastingResolver
 
 CONNECT_SECONDS: Final = 5.0
@@ -24,7 +25,6 @@ SLOWEST_BYTES_PER_SECOND: Final = 64 << 10
 """The minimum upload rate that a request's overall timeout allows for."""
 _MAX_ANSWER_BYTES: Final = 1 << 20
 _PIECE_BYTES: Final = 256 << 10
-_OWN_HEADERS: Final = ("Accept", "Accept-Encoding", "User-Agent", "Content-Type")
 
 Pieces = AsyncGenerator[bytes | memoryview, None]
 
@@ -72,12 +72,10 @@ class RemoteStores:
 
     def __init__(self) -> None:
         self._names = LastingResolver()
-        self._session = aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(resolver=self._names),
-            timeout=aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_SECONDS, sock_read=SILENCE_SECONDS),
-            cookie_jar=aiohttp.DummyCookieJar(),
-            auto_decompress=False,
-            skip_auto_headers=_OWN_HEADERS,
+        self._session = create_session(
+            aiohttp.TCPConnector(resolver=self._names),
+            connect_seconds=CONNECT_SECONDS,
+            read_seconds=SILENCE_SECONDS,
         )
 
     async def close(self) -> None:
@@ -121,7 +119,7 @@ class RemoteStores:
                     method, url, headers=lines, data=sent, allow_redirects=False, proxy=proxy_for(base)
                 ) as reply,
             ):
-                answer = Answer(reply.headers, await _bounded(reply))
+                answer = Answer(reply.headers, await read_body(reply, _MAX_ANSWER_BYTES))
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
             if isinstance(sent, _Sent) and sent.failure is not None:  # the body's, not the endpoint's
                 raise sent.failure from error
@@ -157,12 +155,3 @@ class _Sent:
             except Exception as error:
                 self.failure = error
                 raise
-
-
-async def _bounded(reply: aiohttp.ClientResponse) -> bytes:
-    body = b""
-    async for piece in reply.content.iter_any():
-        body += piece
-        if len(body) > _MAX_ANSWER_BYTES:
-            break
-    return body

@@ -2,6 +2,8 @@
 
 An issuer may be slow or malicious. Responses are therefore limited in size, redirects are not followed, and requests
 run in a dedicated thread pool so that they block nothing else.
+
+This module uses http.client because IAM pins certificates by SHA-1 thumbprint, which aiohttp does not support.
 """
 
 from __future__ import annotations

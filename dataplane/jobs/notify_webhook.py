@@ -6,7 +6,6 @@ lost, and retries can reorder messages.
 
 from __future__ import annotations
 
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Protocol
 from urllib.parse import urlsplit
@@ -18,7 +17,7 @@ from dataplane.notifications.messages import SIGNATURE_HEADER, message_body, sig
 from dataplane.runtime.backoff import Backoff
 from dataplane.tasks.registry import FailedWithPriority, Payload, TaskKind
 from dataplane.tasks.rules import RetryPolicy
-from dataplane.transport.http_call import HttpCall, Unreached
+from dataplane.transport.http_call import CallPool, HttpCall, Unreached
 
 CONCURRENCY = 16
 TIMEOUT_SECONDS = 10.0
@@ -68,11 +67,11 @@ class NotifyWebhook:
         self._timeout_seconds = timeout_seconds
         self._clock = clock
         # More than run at once: looking up a name can outlast the timeout, and must not keep others waiting.
-        self._threads = ThreadPoolExecutor(4 * CONCURRENCY, thread_name_prefix="webhook")
+        self._calls = CallPool(4 * CONCURRENCY, "webhook")
         self._resting: dict[int, float] = {}
 
     def close(self) -> None:
-        self._threads.shutdown(wait=False, cancel_futures=True)
+        self._calls.close()
 
     def task_kind(self) -> TaskKind:
         return TaskKind(Kind.NOTIFY_WEBHOOK, self.run, retry=RETRY, concurrency=CONCURRENCY)
@@ -102,7 +101,7 @@ class NotifyWebhook:
         signed = signature(webhook.secret, body, int(self._clock.now().timestamp()))
         request = HttpCall(webhook.url, body, {SIGNATURE_HEADER: signed}, timeout_seconds=self._timeout_seconds)
         try:
-            status = (await request.send(self._threads)).status
+            status = (await request.send(self._calls)).status
         except Unreached as error:
             raise NotDeliveredError(str(error)) from error
         if not 200 <= status < 300:

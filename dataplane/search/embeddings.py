@@ -4,20 +4,19 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from math import isfinite
 from typing import Any, Final, Protocol
 from urllib.parse import urlsplit
 
-from dataplane.transport.http_call import Answer, HttpCall, Unreached
+from dataplane.transport.http_call import Answer, CallPool, HttpCall, Unreached
 
 TEXTS_AT_ONCE: Final = 32
 """The maximum number of texts per request, which is the default limit of text-embeddings-inference."""
 MAX_DIMENSION: Final = 16_000
 """The maximum dimension that pgvector supports."""
 _ANSWER_BYTES: Final = 32 << 20
-_THREADS: Final = 4
+_MAX_CALLS: Final = 4
 _REFUSED: Final = (400, 413, 422)
 """The HTTP statuses with which a server rejects a text. Any other failure is attributed to the server."""
 _NO_KEY: Final = (401, 403)
@@ -81,10 +80,10 @@ class Embeddings:
     def __init__(self, server: EmbeddingServer) -> None:
         self.server = server
         self.model, self.text_characters = server.model, server.text_characters
-        self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="embeddings")
+        self._calls = CallPool(_MAX_CALLS, "embeddings")
 
     def close(self) -> None:
-        self._threads.shutdown(wait=False, cancel_futures=True)
+        self._calls.close()
 
     async def of(self, texts: Sequence[str]) -> list[list[float]]:
         """Return one vector per text, in order, for up to `TEXTS_AT_ONCE` texts.
@@ -103,7 +102,7 @@ class Embeddings:
             most_bytes=_ANSWER_BYTES,
         )
         try:
-            answer = await call.send(self._threads)
+            answer = await call.send(self._calls)
         except Unreached as error:
             raise EmbeddingsUnavailable(str(error)) from error
         if answer.status in _REFUSED:

@@ -5,16 +5,15 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Final
 
 from dataplane.errors import Unavailable
-from dataplane.transport.http_call import HttpCall, Unreached
+from dataplane.transport.http_call import CallPool, HttpCall, Unreached
 
 SEARCH_SECONDS: Final = 10
 WRITE_SECONDS: Final = 60
 _ANSWER_BYTES: Final = 64 << 20
-_THREADS: Final = 8
+_MAX_CALLS: Final = 8
 
 
 class OpenSearchFailed(Unavailable):
@@ -39,10 +38,10 @@ class OpenSearch:
         self._headers = {}
         if credentials:
             self._headers["Authorization"] = f"Basic {base64.b64encode(credentials.encode()).decode()}"
-        self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="opensearch")
+        self._calls = CallPool(_MAX_CALLS, "opensearch")
 
     def close(self) -> None:
-        self._threads.shutdown(wait=False, cancel_futures=True)
+        self._calls.close()
 
     async def search(self, asked: Mapping[str, Any]) -> dict[str, Any]:
         """Run a search. Raises `OpenSearchFailed` unless all shards respond."""
@@ -100,7 +99,7 @@ class OpenSearch:
             method=method,
         )
         try:
-            answer = await call.send(self._threads)
+            answer = await call.send(self._calls)
         except Unreached as error:
             raise OpenSearchFailed(str(error)) from error
         if answer.status == 401:

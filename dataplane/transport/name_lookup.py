@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections import OrderedDict
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Executor, ThreadPoolExecutor
 
 from aiohttp.abc import AbstractResolver, ResolveResult
 
@@ -27,8 +27,9 @@ _Key = tuple[str, int, socket.AddressFamily]
 class SystemResolver(AbstractResolver):
     """A resolver that calls the system's `getaddrinfo` in a dedicated thread pool."""
 
-    def __init__(self) -> None:
-        self._threads = ThreadPoolExecutor(MAX_LOOKUPS, "name-lookup")
+    def __init__(self, threads: Executor | None = None, flags: int = socket.AI_ADDRCONFIG) -> None:
+        self._threads = threads or ThreadPoolExecutor(MAX_LOOKUPS, "name-lookup")
+        self._flags = flags
 
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET
@@ -36,7 +37,7 @@ class SystemResolver(AbstractResolver):
         """Resolve a host name. Raises OSError, or UnicodeError if the name is malformed."""
 
         def ask() -> list[tuple[int, int, str]]:
-            found = socket.getaddrinfo(host, port, family, socket.SOCK_STREAM, 0, socket.AI_ADDRCONFIG)
+            found = socket.getaddrinfo(host, port, family, socket.SOCK_STREAM, 0, self._flags)
             return [
                 (kind, protocol, socket.getnameinfo(address, socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0])
                 for kind, _, protocol, _, address in found

@@ -10,8 +10,25 @@ import base64
 import ipaddress
 import ssl
 from http.client import HTTP_PORT, HTTPS_PORT, HTTPConnection, HTTPSConnection
+from typing import NamedTuple
 from urllib.parse import SplitResult, unquote, urlsplit
 from urllib.request import getproxies, proxy_bypass
+
+
+class Proxy(NamedTuple):
+    host: str
+    port: int
+    headers: dict[str, str]
+    """The headers of the CONNECT request."""
+
+
+def select_proxy(url: SplitResult) -> Proxy | None:
+    """Return the proxy for a URL, or None for a direct connection. Raises `ValueError` for a bad port or proxy."""
+    host = url.hostname or ""
+    proxy = getproxies().get("https") if url.scheme == "https" else None
+    if not proxy or _is_loopback(host) or proxy_bypass(f"{host}:{url.port or HTTPS_PORT}"):
+        return None
+    return Proxy(*_parse_proxy(proxy))
 
 
 def make_connection(url: SplitResult, tls: ssl.SSLContext, timeout_seconds: float) -> HTTPConnection:
@@ -21,12 +38,10 @@ def make_connection(url: SplitResult, tls: ssl.SSLContext, timeout_seconds: floa
     if url.scheme != "https":
         return HTTPConnection(host, url.port or HTTP_PORT, timeout=timeout_seconds)
     port = url.port or HTTPS_PORT
-    proxy = getproxies().get("https")
-    if not proxy or _is_loopback(host) or proxy_bypass(f"{host}:{port}"):
+    if (proxy := select_proxy(url)) is None:
         return HTTPSConnection(host, port, timeout=timeout_seconds, context=tls)
-    proxy_host, proxy_port, headers = _parse_proxy(proxy)
-    connection = HTTPSConnection(proxy_host, proxy_port, timeout=timeout_seconds, context=tls)
-    connection.set_tunnel(host, port, headers)
+    connection = HTTPSConnection(proxy.host, proxy.port, timeout=timeout_seconds, context=tls)
+    connection.set_tunnel(host, port, proxy.headers)
     return connection
 
 

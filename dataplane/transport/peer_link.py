@@ -19,6 +19,7 @@ from yarl import URL
 from dataplane import metrics
 from dataplane.clock import SYSTEM_CLOCK, Clock
 from dataplane.contracts import Peer
+from dataplane.net.sessions import create_session
 from dataplane.transport.answer_times import AnswerTimes
 from dataplane.transport.base import Buffer, StoreFailed
 from dataplane.transport.message_wire import PROTOCOL
@@ -96,15 +97,12 @@ class PeerSession:
         self.clock = clock
         self._left: set[asyncio.Task[Any]] = set()
         self._names = LastingResolver()
-        self.http = aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(
+        self.http = create_session(
+            aiohttp.TCPConnector(
                 limit=0, limit_per_host=MOST_CONNECTIONS, keepalive_timeout=KEEP_SECONDS, resolver=self._names
             ),
-            cookie_jar=aiohttp.DummyCookieJar(),
-            auto_decompress=False,
             read_bufsize=1 << 20,
-            skip_auto_headers=("User-Agent", "Accept", "Accept-Encoding", "Content-Type"),
-            timeout=aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_SECONDS),
+            connect_seconds=CONNECT_SECONDS,
         )
 
     def leave(self, work: Coroutine[Any, Any, Result]) -> asyncio.Task[Result]:

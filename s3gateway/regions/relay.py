@@ -14,6 +14,7 @@ from typing import Final
 import aiohttp
 from yarl import URL
 
+from dataplane.net.sessions import create_session
 from dataplane.transport.cooldowns import Cooldowns
 from dataplane.transport.name_lookup import LastingResolver
 from s3gateway.authorization.bucket_lookup import ElsewhereError
@@ -48,7 +49,6 @@ _NOT_ANSWERED: Final = _HOP_BY_HOP | {
     REQUEST_ID,
 }
 """The response headers that are not forwarded, because this node sets its own."""
-_OWN_HEADERS: Final = ("Accept", "Accept-Encoding", "User-Agent", "Content-Type")
 
 
 class Relay:
@@ -59,12 +59,9 @@ class Relay:
         self._keys = keys
         self._names = LastingResolver()
         self._unreached = Cooldowns()
-        self._session = aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(limit=CONNECTIONS, resolver=self._names),
-            timeout=aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_SECONDS),  # the flight has its own bounds
-            cookie_jar=aiohttp.DummyCookieJar(),
-            auto_decompress=False,
-            skip_auto_headers=_OWN_HEADERS,
+        self._session = create_session(
+            aiohttp.TCPConnector(limit=CONNECTIONS, resolver=self._names),
+            connect_seconds=CONNECT_SECONDS,  # the flight has its own bounds
             read_bufsize=PIECE_BYTES,
             max_headers=MAX_HEADERS,
         )

@@ -8,8 +8,7 @@ import socket
 import ssl
 import threading
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -19,7 +18,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
 from control.iam.issuers import IssuerKeys
-from dataplane.transport.http_call import HttpCall, Unreached
+from dataplane.transport.http_call import CallPool, HttpCall, Unreached
 from tests.support.doubles.no_connections import no_connections
 from tests.support.programs.certificates import make_certificate
 from tests.support.programs.open_id import KEY_ID, OpenIdIssuer
@@ -72,8 +71,8 @@ def proxy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Proxy]:
 
 
 async def call(url: str) -> None:
-    with ThreadPoolExecutor(1) as threads:
-        await HttpCall(url, b"", {}, timeout_seconds=30).send(threads)
+    with closing(CallPool(1, "test")) as pool:
+        await HttpCall(url, b"", {}, timeout_seconds=30).send(pool)
 
 
 async def test_an_issuer_is_reached_through_the_proxy(proxy: Proxy, tmp_path: Path) -> None:

@@ -1,0 +1,1 @@
+"""Provides the outgoing HTTP connections of a node."""
