@@ -114,7 +114,6 @@ class Downloader:
 
     def _span(self, place: Place, found: StoredObject, span: Span, descriptor: int, advance: Advance) -> None:
         arrived = 0
-        is_plain = not self.store.connection.is_secure
 
         def receive(reply: http.client.HTTPResponse) -> None:
             nonlocal arrived
@@ -122,7 +121,7 @@ class Downloader:
             arrived = 0
             if reply.status != http.client.PARTIAL_CONTENT:
                 raise CommandFailed("the store does not send parts of objects")
-            for count in written(reply, descriptor, span.start, span.length, is_plain=is_plain):
+            for count in written(reply, descriptor, span.start, span.length):
                 arrived += count
                 advance(count)
             if arrived < span.length:

@@ -21,7 +21,7 @@ from anvil.s3.failures import CommandFailed, Hopeless, NotThere, Refused, Refuse
 from anvil.s3.protocol import build_request, is_error_document, read_error
 from anvil.s3.request_signing import UNSIGNED_PAYLOAD, encoded_path, encoded_query, presigned_query
 from anvil.s3.routes import SILENCE_SECONDS, Route, Router
-from anvil.s3.wire import Answer, request_head
+from anvil.s3.wire import request_head
 
 Body = bytes | Callable[[], Iterable[bytes]]
 """A request body, or a function that produces the body again for each attempt."""
@@ -80,7 +80,6 @@ class Connection:
     def __init__(self, endpoint: Endpoint) -> None:
         self.endpoint = endpoint
         address = urlsplit(endpoint.url)
-        self.is_secure = address.scheme == "https"
         self.host = address.netloc
         self.base = address.path.rstrip("/")
         self._router = Router(endpoint)
@@ -299,8 +298,7 @@ class Connection:
             own.asked, is_whole = None, True
         else:
             is_whole = self._write(opened, call)
-        kind = http.client.HTTPResponse if call.method == "HEAD" else Answer
-        own.reply = reply = kind(opened.sock, method=call.method)
+        own.reply = reply = http.client.HTTPResponse(opened.sock, method=call.method)
         reply.begin()
         if reply.will_close:
             opened.close()  # the socket stays open until the reply is read; the next request opens another

@@ -1,4 +1,4 @@
-"""Bodies that go from a socket to a file, with and without the kernel's help."""
+"""Tests writing response bodies to files."""
 
 from __future__ import annotations
 
@@ -17,9 +17,7 @@ from anvil_site.s3client.transfers.bodies import written
 CONTENT = os.urandom(1 << 20)
 
 
-def received(
-    file: Path, *, length: int = len(CONTENT), is_plain: bool = True, chunked: bool = False, flags: int = 0
-) -> tuple[int, bytes]:
+def received(file: Path, *, length: int = len(CONTENT), chunked: bool = False) -> tuple[int, bytes]:
     """What `written` counts of an answer with `CONTENT`, and what it leaves."""
     near, far = socket.socketpair()
     near.settimeout(30)
@@ -34,21 +32,20 @@ def received(
 
     sender = threading.Thread(target=answer)
     sender.start()
-    descriptor = os.open(file, os.O_RDWR | os.O_CREAT | flags)
+    descriptor = os.open(file, os.O_RDWR | os.O_CREAT)
     try:
         with near, http.client.HTTPResponse(near) as reply:
             reply.begin()
-            count = sum(written(reply, descriptor, 0, length, is_plain=is_plain))
+            count = sum(written(reply, descriptor, 0, length))
             return count, reply.read(1)
     finally:
         os.close(descriptor)
         sender.join()
 
 
-@pytest.mark.parametrize("how", [{}, {"is_plain": False}, {"chunked": True}, {"flags": os.O_APPEND}])
-def test_the_file_has_the_body(tmp_path: Path, how: dict[str, int]) -> None:
-    """Linux refuses to splice into a file that is open for appending: what was read by then is not lost."""
-    count, rest = received(tmp_path / "file", **how)  # type: ignore[arg-type]
+@pytest.mark.parametrize("chunked", [False, True])
+def test_the_file_has_the_body(tmp_path: Path, chunked: bool) -> None:
+    count, rest = received(tmp_path / "file", chunked=chunked)
     assert (count, rest) == (len(CONTENT), b"")
     assert (tmp_path / "file").read_bytes() == CONTENT
 

@@ -28,7 +28,7 @@ CONTENT = os.urandom(1 << 20) * 49  # four parts, the last one short
 class MemoryStore:
     """Fails once at part 3, as a line that is cut."""
 
-    connection = SimpleNamespace(endpoint=SimpleNamespace(url="https://store"), is_secure=True)
+    connection = SimpleNamespace(endpoint=SimpleNamespace(url="https://store"))
 
     def __init__(self) -> None:
         self.kept: dict[int, tuple[StoredPart, bytes]] = {}
