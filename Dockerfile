@@ -17,6 +17,8 @@ RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes \
     -r requirements/personaldb.txt -r requirements/tracing.txt -r requirements/redis.txt
 COPY pyproject.toml README.md LICENSE manage.py setup.py ./
 COPY anvil anvil
+COPY anvil_cli anvil_cli
+COPY anvil_http anvil_http
 COPY anvil_site anvil_site
 COPY client/anvil client/anvil
 COPY control control
@@ -24,7 +26,7 @@ COPY dataplane dataplane
 COPY gossip gossip
 COPY s3gateway s3gateway
 RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --no-build-isolation --editable . \
-    && .venv/bin/python -m compileall -q .venv/lib anvil anvil_site client control dataplane gossip s3gateway
+    && .venv/bin/python -m compileall -q .venv/lib anvil anvil_* client control dataplane gossip s3gateway
 
 FROM python:3.11-slim
 RUN groupadd --gid 10001 anvil && useradd --uid 10001 --gid anvil --home-dir /data --no-create-home anvil \

@@ -38,7 +38,7 @@ DEV_STAMP := $(VENV)/.dev-$(call checksum,requirements/build.txt requirements/de
 INTEROP_STAMP := $(INTEROP_VENV)/.interop-$(call checksum,requirements/interop.txt)
 NPM_STAMP := tests/interop/node_modules/.made-$(call checksum,$(addprefix tests/interop/,package.json package-lock.json))
 
-PACKAGES := $(wildcard anvil_site control dataplane gossip s3gateway)
+PACKAGES := anvil_cli anvil_http anvil_site control dataplane gossip s3gateway
 PROTOS := $(wildcard dataplane/native/v1/*.proto)
 CLIENT_PROTOS := auth.proto buckets.proto leases.proto links.proto objects.proto search.proto streams.proto uploads.proto watch.proto
 CLIENT_PROTOCOL := client/anvil/client/protocol
@@ -102,7 +102,7 @@ cluster: $(SERVE_STAMP) ## Start three nodes with one database on this machine, 
 check: $(DEV_STAMP) ## Style, types, import rules, migrations, system checks, the manual, tidy tests
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
-	$(BIN)/mypy $(PACKAGES) client/anvil docs/generator tests/performance/bench
+	$(BIN)/mypy $(PACKAGES) client/anvil docs/generator benchmarks/bench
 	$(BIN)/lint-imports --no-cache
 	cd client && ../$(BIN)/lint-imports --no-cache
 	$(BIN)/python -W ignore::RuntimeWarning manage.py makemigrations --check --dry-run
@@ -204,19 +204,19 @@ PEERS ?=
 
 .PHONY: bench
 bench: $(SERVE_STAMP) ## Measure a fresh node, beside others with PEERS=minio,juicefs,seaweedfs: ARGS="--help"
-	$(BIN)/python -m tests.performance.bench $(if $(PEERS),--peers $(PEERS)) $(ARGS)
+	$(BIN)/python -m benchmarks.bench $(if $(PEERS),--peers $(PEERS)) $(ARGS)
 
 .PHONY: profile
 profile: $(SERVE_STAMP) ## Show where the CPU time of a request goes: ARGS="--operation get --size 1k --clients 16"
-	@$(BIN)/python -m tests.performance.profile $(ARGS)
+	@$(BIN)/python -m benchmarks.profile $(ARGS)
 
 .PHONY: request-cost
 request-cost: $(DEV_STAMP) ## Count calls and SQL statements of requests; ARGS=--update records them for make test-slow
-	@$(BIN)/python -m tests.performance.request_cost $(ARGS)
+	@$(BIN)/python -m benchmarks.request_cost $(ARGS)
 
 .PHONY: backup-cost
 backup-cost: $(DEV_STAMP) ## Check that backups of ten times the data take ten times as long and no more memory: ARGS="--help"
-	$(BIN)/python -m tests.performance.backup_cost $(ARGS)
+	$(BIN)/python -m benchmarks.backup_cost $(ARGS)
 
 ROUNDS ?= 50
 .PHONY: crash
@@ -234,11 +234,11 @@ start-time: $(DEV_STAMP) ## Measure whether a node's second start takes under th
 
 .PHONY: mirror-cost
 mirror-cost: $(DEV_STAMP) ## Measure what the database's mirrors cost, and the time of a recovery: ARGS="--help"
-	$(BIN)/python -m tests.performance.mirror_cost $(ARGS)
+	$(BIN)/python -m benchmarks.mirror_cost $(ARGS)
 
 .PHONY: limits
 limits: $(SERVE_STAMP) ## Load fresh nodes to their bounds and check memory, latencies and drains: ARGS="--help"
-	$(BIN)/python -m tests.performance.limits $(ARGS)
+	$(BIN)/python -m benchmarks.limits $(ARGS)
 
 .PHONY: conformance
 conformance: $(DEV_STAMP) ## Run a checkout of ceph/s3-tests against a fresh node: make conformance S3TESTS=DIR
@@ -323,7 +323,7 @@ native-proofs: $(DEV_STAMP) system-packages ## Crashes, lost stores, upgrades, S
 
 .PHONY: soak
 soak: $(DEV_STAMP) ## Load a node for long and see that nothing grows: make soak MINUTES=30, ARGS="--help"
-	$(BIN)/python -m tests.soak --minutes $(MINUTES) $(ARGS)
+	$(BIN)/python -m benchmarks.soak --minutes $(MINUTES) $(ARGS)
 
 # --- Packages -----------------------------------------------------------------------------------------------------
 

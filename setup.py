@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from setuptools import Extension, find_namespace_packages, find_packages, setup
 
-OWN = ("anvil", "anvil_site", "control", "dataplane", "gossip", "s3gateway")
+OWN = ("anvil", "anvil_cli", "anvil_http", "anvil_site", "control", "dataplane", "gossip", "s3gateway")
 LAUNCHER = "anvil_site.launcher"
 SHARED = ("anvil.personaldb", "anvil.s3")
 """The parts of the client's distribution that the server uses too."""

@@ -1,4 +1,4 @@
-"""The composition root of Anvil, with its settings, options, processes and listeners.
+"""The composition root of Anvil, with its settings, options and processes.
 
 This package may import any other package. No other package imports it.
 """

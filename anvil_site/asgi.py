@@ -15,10 +15,10 @@ from typing import Any, cast
 from starlette.responses import RedirectResponse, Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from anvil_site import logs
-from anvil_site.health import HEALTH_PATHS
-from anvil_site.listener.grpc_wire import UNIMPLEMENTED, is_call, status_trailers
-from dataplane import tracing
+from anvil_http.http2.grpc_wire import UNIMPLEMENTED, is_call, status_trailers
+from anvil_site.observability import logs
+from anvil_site.web.health import HEALTH_PATHS
+from dataplane.telemetry import tracing
 
 EVALUATION_PATH = "/access/v1/evaluation"
 """The path of the evaluation endpoint, as specified by AuthZEN."""
@@ -157,7 +157,7 @@ def _load_console() -> tuple[Any, ASGIApp]:
     from django.conf import settings  # noqa: PLC0415
     from django.core.asgi import get_asgi_application  # noqa: PLC0415
 
-    from anvil_site.console_tls import TlsConsole  # noqa: PLC0415
-    from anvil_site.static_files import StaticFiles  # noqa: PLC0415
+    from anvil_site.web.console_tls import TlsConsole  # noqa: PLC0415
+    from anvil_site.web.static_files import StaticFiles  # noqa: PLC0415
 
     return StaticFiles(), TlsConsole(cast("ASGIApp", get_asgi_application()), settings.CSRF_TRUSTED_ORIGINS)

@@ -20,12 +20,12 @@ from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.db.models import ForeignKey, ManyToManyField, Model
 
-from anvil_site.configuration.option_rows import BadOptions
+from anvil_site.configuration.option_definition import BadOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import ALIAS_BY_APP_LABEL, alias_of
 from anvil_site.drive_calls import TIMEOUT_SECONDS, on_drives
-from anvil_site.layout import StorageError
+from anvil_site.storage_layout import StorageError
 
 TAG = "anvil"
 _POSTGRESQL = "django.db.backends.postgresql"

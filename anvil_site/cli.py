@@ -20,14 +20,14 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn
 
+from anvil_cli import COMMANDS
 from anvil_site import __version__
-from anvil_site.s3client import COMMANDS
 from control.management import commands
+from control.management.command_names import spelled, with_name
 from control.management.command_table import COMMAND_TABLE
-from control.management.spelling import spelled, with_name
 
 if TYPE_CHECKING:
-    from anvil_site.layout import Layout
+    from anvil_site.storage_layout import Layout
 
 USAGE = 2
 FAILED = 1
@@ -111,7 +111,7 @@ def main(argv: Sequence[str] | None = None) -> None:
 
 def _run_for_user(arguments: Sequence[str]) -> NoReturn:
     gc.disable()  # until the command is loaded
-    from anvil_site.s3client.main import main as run  # noqa: PLC0415 - a node does without
+    from anvil_cli.main import main as run  # noqa: PLC0415 - a node does without
 
     sys.exit(run(arguments, _following_words() if arguments[0] == "completion" else None))
 
@@ -204,18 +204,18 @@ def needs_database(arguments: Sequence[str]) -> bool:
 
 
 def _connect(command: str) -> None:
-    from anvil_site.configuration.option_rows import BadOptions  # noqa: PLC0415
+    from anvil_site.configuration.option_definition import BadOptions  # noqa: PLC0415
     from anvil_site.configuration.option_sources import load_options  # noqa: PLC0415
-    from anvil_site.databases.database_access import (  # noqa: PLC0415
+    from anvil_site.databases.database_urls import READS_ONLY_VARIABLE  # noqa: PLC0415
+    from anvil_site.databases.postgres import EmbeddedPostgresError, is_made  # noqa: PLC0415
+    from anvil_site.node.database_access import (  # noqa: PLC0415
         NothingThere,
         install_deployment,
         open_databases,
         urls_by_alias,
     )
-    from anvil_site.databases.database_urls import READS_ONLY_VARIABLE  # noqa: PLC0415
-    from anvil_site.databases.postgres import EmbeddedPostgresError, is_made  # noqa: PLC0415
-    from anvil_site.layout import StorageError  # noqa: PLC0415
     from anvil_site.node.state.primary_store import find_layout  # noqa: PLC0415
+    from anvil_site.storage_layout import StorageError  # noqa: PLC0415
 
     try:
         given = load_options(os.environ)

@@ -15,7 +15,7 @@ from concurrent.futures import Future, wait
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
-from dataplane.drive_thread import start_drive_call
+from dataplane.runtime.drive_thread import start_drive_call
 
 T = TypeVar("T")
 

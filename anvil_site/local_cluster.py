@@ -23,10 +23,9 @@ from types import FrameType
 
 from anvil_site import __version__
 from anvil_site.child_process import before_exec
-from anvil_site.configuration.option_rows import BadOptions
+from anvil_site.configuration.option_definition import BadOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import OPTIONS
-from anvil_site.databases.database_access import install_deployment, urls_by_alias, use_embedded
 from anvil_site.databases.postgres import (
     GLOBAL_DATABASE,
     REGIONAL_DATABASE,
@@ -34,8 +33,9 @@ from anvil_site.databases.postgres import (
     EmbeddedPostgresError,
     create_databases,
 )
-from anvil_site.layout import Layout
-from anvil_site.node.start.durable_files import create_private, make_private_directory, write_private
+from anvil_site.durable_files import create_private, make_private_directory, write_private
+from anvil_site.node.database_access import install_deployment, urls_by_alias, use_embedded
+from anvil_site.storage_layout import Layout
 
 HOST = "127.0.0.1"
 MOST_NODES = 12

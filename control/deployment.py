@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from control.apps import ControlConfig
     from control.embedded_database import EmbeddedDatabase
     from control.explanations import Explainer
-    from control.objects.port import StoreAccess
+    from control.object_access.port import StoreAccess
     from dataplane.crypto.keys import KeyRing
     from dataplane.ports import RegionalBuckets
     from gossip.view import View
@@ -55,7 +55,7 @@ class Deployment:
     tell_nodes: Callable[[str], None] | None = None
     """A function that notifies nodes of a committed change, or None if there are no listeners.
 
-    The message format is that of `control.services.announcements`.
+    The message format is that of `control.services.invalidations`.
     """
     members: Callable[[], View | None] = _alone
     """A function that returns the local node's view of the cluster, or None if the node is standalone or stopped."""

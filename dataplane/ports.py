@@ -1,7 +1,7 @@
 """The protocols through which the engine uses the layers around it.
 
-`control/directory.py` implements `Directory` with Django, and `tests/support/doubles/memory_directory.py` in memory.
-`s3gateway/body/reader.py` implements `Body`. `anvil_site/node/` connects them.
+`control/directory/lookups.py` implements `Directory` with Django, and `tests/support/doubles/memory_directory.py` in
+memory. `s3gateway/body/reader.py` implements `Body`. `anvil_site/node/` connects them.
 """
 
 from __future__ import annotations
@@ -11,7 +11,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol
 
-from dataplane.contracts import (
+from dataplane.contracts.pages import ObjectPage
+from dataplane.contracts.seals import NamedKey
+from dataplane.contracts.values import (
     NOTHING_SAID,
     BucketRecord,
     Checksum,
@@ -20,8 +22,6 @@ from dataplane.contracts import (
     Principal,
     Versioning,
 )
-from dataplane.pages import ObjectPage
-from dataplane.seals import NamedKey
 
 Slice = tuple[int, int | None]
 """A byte range of an object of unknown size, with Python's slice semantics: (-5, None) is the last five bytes."""

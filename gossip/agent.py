@@ -23,12 +23,12 @@ from gossip.core.events import MemberChanged
 from gossip.core.messages import NodeId, Status
 from gossip.core.metadata import Malformed, Metadata
 from gossip.core.swim import Swim
-from gossip.dialler import Dialler
+from gossip.dialer import Dialler
 from gossip.identity import NodeKey, id_text
-from gossip.joining import Joining, Source
+from gossip.join_loop import Joining, Source
 from gossip.transport.connection import Closed, Connection
-from gossip.transport.names import resolve
 from gossip.transport.quic import QuicPort, Unreachable
+from gossip.transport.resolver import resolve
 from gossip.view import View, seen
 
 logger = logging.getLogger(__name__)

@@ -8,10 +8,10 @@ from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from dataplane import metrics, tracing
 from dataplane.errors import DomainError
-from dataplane.metric_values import counting, observing
-from dataplane.traffic import Traffic
+from dataplane.telemetry import metrics, tracing
+from dataplane.telemetry.metric_values import counting, observing
+from dataplane.telemetry.traffic import Traffic
 from s3gateway.authorization.context import RequestContext
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.client_address import Network, origin_of

@@ -17,20 +17,20 @@ from typing import Any
 
 from starlette.types import Receive, Send
 
-from dataplane import metrics
+from dataplane.telemetry import metrics
 from s3gateway.accounting import Accounting, Outcome, log_fields
 from s3gateway.admission.inflight import CLIENT_AT_FAULT, Ending, Flight, FlightLimits, Flights
 from s3gateway.authorization.context import RequestContext
-from s3gateway.control_address import of_control
 from s3gateway.cors import ORIGIN, SIGNED_ORIGIN, content_guard
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request, header_text
 from s3gateway.http.response import Headers, Response
 from s3gateway.http.stream import ClientDisconnected, RequestStream
-from s3gateway.http.unread import may_have_body
+from s3gateway.http.unread_body import may_have_body
 from s3gateway.native.authorizer import NativeAuthorizer
 from s3gateway.pipeline import Handler, Pipeline
-from s3gateway.reply import Reply, ReplyCut
+from s3gateway.response_sender import Reply, ReplyCut
+from s3gateway.s3_control import of_control
 from s3gateway.services import Services
 from s3gateway.website.site import error_page
 from s3gateway.xml.error_document import error_document

@@ -12,7 +12,7 @@ from importlib import import_module
 from typing import Final
 
 from dataplane.access.actions import OBJECT_ACL, OBJECT_DELETE, OBJECT_WRITE
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 from dataplane.errors import DomainError
 from s3gateway.admission.inflight import Flight
 from s3gateway.admission.memory import memory_of_body
@@ -25,7 +25,6 @@ from s3gateway.authorization.bucket_lookup import (
     redirect,
 )
 from s3gateway.authorization.context import RequestContext
-from s3gateway.control_address import bucket_of_control, of_control
 from s3gateway.cors import named_by_signer, preflight_headers, reply_headers, signed_origin_headers
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error, not_implemented
@@ -36,11 +35,12 @@ from s3gateway.http.stream import RequestStream
 from s3gateway.iam.adapter import AccountAdapter
 from s3gateway.iam.calls import service_of
 from s3gateway.operations.call import Call
-from s3gateway.regions.relay_mark import MARK
+from s3gateway.regions.relay_header import MARK
 from s3gateway.routing.addressing import Addressing, check_key
 from s3gateway.routing.router import COPY_SOURCE, Router
 from s3gateway.routing.spec import Operation, Scope, Support
 from s3gateway.routing.table import OPERATIONS
+from s3gateway.s3_control import bucket_of_control, of_control
 from s3gateway.services import Services
 from s3gateway.vectors.adapter import VectorAdapter, vector_operation
 from s3gateway.website.site import answer, read_website

@@ -8,18 +8,18 @@ from typing import TYPE_CHECKING
 from s3gateway.settings import GatewaySettings
 
 if TYPE_CHECKING:
-    from dataplane.authz.port import HeldPermissions
-    from dataplane.metadata.vectors.store import VectorStore
     from dataplane.objects.store import ObjectStore
     from dataplane.personaldb.groups import PersonalDbs
     from dataplane.ports import Accounts, Directory, WebhookDesk
-    from dataplane.search.searches import Searches
+    from dataplane.relations.port import HeldPermissions
     from dataplane.search.semantic import SemanticSearches
-    from dataplane.traffic import Traffic
+    from dataplane.search.service import Searches
+    from dataplane.search.vectors.store import VectorStore
+    from dataplane.telemetry.traffic import Traffic
     from dataplane.watch.watches import Watches
     from s3gateway.access_logs.recorder import AccessLogs
     from s3gateway.regions.relay import Relay
-    from s3gateway.regions.relay_mark import RelayKeys
+    from s3gateway.regions.relay_header import RelayKeys
     from s3gateway.select.queries import Queries
 
 

@@ -24,7 +24,7 @@ PROOFS = {
     "limits": (
         (
             "-m",
-            "tests.performance.limits",
+            "benchmarks.limits",
             "--size",
             "128m",
             "--stores",

@@ -14,8 +14,8 @@ from typing import Final
 from uuid import UUID
 
 from anvil_site.backup.manifest import blob_file
-from anvil_site.backup.target import DamagedFile, Target
-from dataplane.contracts import BlobRecord
+from anvil_site.backup.targets.base import DamagedFile, Target
+from dataplane.contracts.values import BlobRecord
 from dataplane.erasure.stripes import Stripes
 from dataplane.shards.coded_content import read_content
 from dataplane.transport.base import ShardTransport

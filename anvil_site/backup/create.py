@@ -14,25 +14,25 @@ from typing import Final
 
 from psycopg import sql
 
-from anvil_site.backup.alone import alone
-from anvil_site.backup.copying import copy_unusable
+from anvil_site.backup.blob_copy import copy_unusable
 from anvil_site.backup.deployment import Deployment
-from anvil_site.backup.instant import one_instant
 from anvil_site.backup.manifest import Manifest, complete_backups, completion_times, folder_of, new_id, write_manifest
 from anvil_site.backup.ownership import claim
 from anvil_site.backup.progress import Progress
 from anvil_site.backup.repair import Repair, check_and_repair, hold_content, release_content
 from anvil_site.backup.retention import Pruned, keep_newest
+from anvil_site.backup.snapshot import one_instant
 from anvil_site.backup.stored_blobs import StoredBlob, stored_blobs
 from anvil_site.backup.table_files import write_lines, write_tables
 from anvil_site.backup.tables import BLOB_LIST, DATABASES, tables_of, text_of
-from anvil_site.backup.target import BackupFailed, Target
+from anvil_site.backup.targets.base import BackupFailed, Target
+from anvil_site.backup.targets.lock import alone
 from anvil_site.configuration.options import Options
-from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
-from dataplane.leases.state import HeldLease
+from anvil_site.node.database_access import urls_by_alias
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME
 from dataplane.metadata.tasks.lease_rows import LeaseRows
+from dataplane.tasks.lease_state import HeldLease
 
 HOLD_SECONDS: Final = 24 * 3600
 """The maximum time for which a backup may delay the removal of deleted content.

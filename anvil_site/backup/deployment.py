@@ -13,14 +13,14 @@ from datetime import UTC, datetime
 from typing import Final
 from uuid import UUID, uuid5
 
-from anvil_site.backup.instant import connected
 from anvil_site.backup.manifest import read_deployment, read_manifest
 from anvil_site.backup.saved_tables import SavedTables
+from anvil_site.backup.snapshot import connected
 from anvil_site.backup.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
-from anvil_site.backup.target import BackupFailed, DamagedFile, Target
+from anvil_site.backup.targets.base import BackupFailed, DamagedFile, Target
 from anvil_site.configuration.options import Options
-from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_site.node.database_access import urls_by_alias
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.database.tables import LEASE

@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
-from anvil_site.backup.target import BackupFailed, DamagedFile, Target, read_file, write_file
+from anvil_site.backup.targets.base import BackupFailed, DamagedFile, Target, read_file, write_file
 from anvil_site.backup.time_argument import last_second_of
 
 FORMAT: Final = 1

@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass
 from typing import Final, Protocol
 
 from anvil_site.backup.manifest import complete_backups, read_deployment, read_manifest
-from anvil_site.backup.target import BackupFailed, DamagedFile, Target, read_file, write_file
+from anvil_site.backup.targets.base import BackupFailed, DamagedFile, Target, read_file, write_file
 
 OWNER_FILE: Final = "owner.json"
 _FORMAT: Final = 1

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from anvil_site.configuration.options import Options
 from control.models import BackupSchedule, Remote, Webhook
-from control.services.accounts.pausing import resume_command
+from control.services.accounts.destination_pause import resume_command
 
 
 @dataclass(frozen=True, slots=True)

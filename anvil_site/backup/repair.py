@@ -6,19 +6,19 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from anvil_site.backup.alone import alone
-from anvil_site.backup.copying import copy_unusable
+from anvil_site.backup.blob_copy import copy_unusable
 from anvil_site.backup.deployment import Deployment
 from anvil_site.backup.manifest import Manifest, blob_file
 from anvil_site.backup.ownership import claim
 from anvil_site.backup.progress import Progress
 from anvil_site.backup.stored_blobs import StoredBlob, stored_blobs
-from anvil_site.backup.target import BackupFailed, Target
+from anvil_site.backup.targets.base import BackupFailed, Target
+from anvil_site.backup.targets.lock import alone
 from anvil_site.backup.verify import find_damage, verify_content, verify_metadata
 from anvil_site.configuration.options import Options
-from dataplane.leases.state import HeldLease
 from dataplane.metadata.redundancy.backup_rows import INSTANT, LEASE_NAME
 from dataplane.metadata.tasks.lease_rows import LeaseRows
+from dataplane.tasks.lease_state import HeldLease
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,25 +20,25 @@ from uuid import UUID, uuid4
 
 from django.db import connections, transaction
 
-from anvil_site.backup.alone import alone
 from anvil_site.backup.blob_files import read_blob
 from anvil_site.backup.data_migrations import replay_data_migrations
-from anvil_site.backup.instant import Connection, connected, take_time
 from anvil_site.backup.manifest import File, Manifest, complete_backups
-from anvil_site.backup.packed_files import lines, unpacked
 from anvil_site.backup.progress import Progress
+from anvil_site.backup.replace_rows import load_global, load_regional_with_tasks_held, release_tasks
 from anvil_site.backup.server_keys import require_keys
+from anvil_site.backup.snapshot import Connection, connected, take_time
 from anvil_site.backup.tables import DATABASES, RESTORE_LEASE, go_on_after, load
-from anvil_site.backup.taking_over import load_global, load_regional_with_tasks_held, release_tasks
-from anvil_site.backup.target import BackupFailed, DamagedFile, Target
+from anvil_site.backup.targets.base import BackupFailed, DamagedFile, Target
+from anvil_site.backup.targets.lock import alone
+from anvil_site.backup.targets.packed_files import lines, unpacked
 from anvil_site.backup.verify import find_damage
 from anvil_site.configuration.options import Options
-from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.databases.in_thread import in_thread
 from anvil_site.databases.migration_state import expected_migrations
 from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.cluster.membership_feed import feed_path, look
+from anvil_site.node.database_access import urls_by_alias
 from anvil_site.node.engine import Engine, open_engine, write_settings
 from anvil_site.node.processes.running_node import RunningNode
 from control.deployment import installed
@@ -46,16 +46,16 @@ from control.models import AuditEntry, BackupSchedule, Bucket
 from control.services import audit
 from control.services.buckets import bucket_phases
 from control.services.origin import Origin
-from dataplane.contracts import BlobRecord, Encryption, Profile
+from dataplane.contracts.values import BlobRecord, Encryption, Profile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import parse_profile
-from dataplane.leases.state import HeldLease
 from dataplane.metadata.database.tables import BLOB, LEASE, VECTOR_ITEM
 from dataplane.metadata.tasks.lease_rows import LeaseRows
-from dataplane.metadata.vectors.item_rows import VectorsUnavailable
+from dataplane.search.vectors.item_rows import VectorsUnavailable
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.coded_content import write_content
+from dataplane.tasks.lease_state import HeldLease
 
 _POOL_SIZE: Final = 2
 _LOOK_SECONDS: Final = 10.0

@@ -17,7 +17,7 @@ from anvil_site.backup.manifest import (
     read_manifest,
 )
 from anvil_site.backup.stored_blobs import blob_id_of, listed_blobs
-from anvil_site.backup.target import BackupFailed, DamagedFile, Target
+from anvil_site.backup.targets.base import BackupFailed, DamagedFile, Target
 from anvil_site.backup.verify import find_damage
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from anvil_site.backup.manifest import Manifest
-from anvil_site.backup.packed_files import lines, unpacked
 from anvil_site.backup.tables import unescaped
-from anvil_site.backup.target import FileSource
+from anvil_site.backup.targets.base import FileSource
+from anvil_site.backup.targets.packed_files import lines, unpacked
 from dataplane.crypto.envelope import Envelope
 
 Row = Mapping[str, str | None]

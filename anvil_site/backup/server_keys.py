@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from anvil_site.backup.target import BackupFailed
+from anvil_site.backup.targets.base import BackupFailed
 from dataplane.crypto.keys import BrokenSeal, KeyRing
 from dataplane.errors import EncryptionKeyMissing
 

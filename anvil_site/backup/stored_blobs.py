@@ -12,8 +12,8 @@ from typing import Final, NamedTuple
 
 from anvil_site.backup.blob_files import EXTRA_BYTES
 from anvil_site.backup.manifest import BLOBS, File, blob_file
-from anvil_site.backup.packed_files import lines, unpacked
-from anvil_site.backup.target import Target, write_file
+from anvil_site.backup.targets.base import Target, write_file
+from anvil_site.backup.targets.packed_files import lines, unpacked
 
 DAMAGE_MARK: Final = ".damaged"
 _NAME: Final = re.compile(rf"{BLOBS}/[0-9a-f]{{6}}/([0-9a-f-]{{36}})(?:{re.escape(DAMAGE_MARK)})?")

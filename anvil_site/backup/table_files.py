@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Generator, Mapping, Sequence
 
 from anvil_site import __version__
-from anvil_site.backup.instant import Connection, Instant
 from anvil_site.backup.manifest import File, Manifest, folder_of
-from anvil_site.backup.packed_files import PackedFile
 from anvil_site.backup.progress import Progress
 from anvil_site.backup.server_keys import sealed_proofs
+from anvil_site.backup.snapshot import Connection, Instant
 from anvil_site.backup.tables import DATABASES, columns_of, last_numbers, rows_of
-from anvil_site.backup.target import FileSink
+from anvil_site.backup.targets.base import FileSink
+from anvil_site.backup.targets.packed_files import PackedFile
 from anvil_site.configuration.options import Options
 from anvil_site.databases.migration_state import APPLIED_QUERY
 from dataplane.crypto.envelope import Envelope

@@ -14,9 +14,9 @@ from typing import Any, Final
 from django.apps import apps
 from psycopg import sql
 
-from anvil_site.backup.instant import Connection
+from anvil_site.backup.snapshot import Connection
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, alias_of
-from dataplane.jobs.key_uses import NAME as KEY_USES
+from dataplane.jobs.key_usage import NAME as KEY_USES
 from dataplane.metadata.database.tables import (
     BLOB,
     INDEX_DOCUMENT,
@@ -28,10 +28,10 @@ from dataplane.metadata.database.tables import (
     TRACE_WATCHER,
     TRACED,
 )
-from dataplane.metadata.indexes.entry_rows import INDEX_ENTRY
-from dataplane.metadata.indexes.retry_rows import INDEX_RETRY
 from dataplane.metadata.models.trace import LogLineRow
 from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.search.postgres.entry_rows import INDEX_ENTRY
+from dataplane.search.postgres.retry_rows import INDEX_RETRY
 
 DATABASES: Final = {"global": GLOBAL_ALIAS, "regional": REGIONAL_ALIAS}
 """The database aliases, by the names used in a manifest."""

@@ -8,7 +8,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Final
 
-from anvil_site.backup.target import BackupFailed
+from anvil_site.backup.targets.base import BackupFailed
 
 _TIME: Final = re.compile(
     r"(\d{4})(?:-?(\d\d)(?:-?(\d\d)"

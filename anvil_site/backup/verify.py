@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterator
 
 from anvil_site.backup.blob_files import verified_content
 from anvil_site.backup.manifest import File, Manifest, read_deployment
-from anvil_site.backup.packed_files import verified
 from anvil_site.backup.progress import Progress
 from anvil_site.backup.stored_blobs import StoredBlob, mark_damaged, stored_blobs
-from anvil_site.backup.target import BackupFailed, Target
+from anvil_site.backup.targets.base import BackupFailed, Target
+from anvil_site.backup.targets.packed_files import verified
 
 
 def verify(target: Target, manifest: Manifest, progress: Progress) -> Iterator[str]:

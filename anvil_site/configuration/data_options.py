@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Literal
 
 from anvil_site.configuration import option_kinds as kinds
-from anvil_site.configuration.option_rows import option as _option
+from anvil_site.configuration.option_definition import option as _option
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,7 +14,7 @@ from anvil_site.configuration.env_file import has_comment
 from anvil_site.databases.database_urls import django_database
 from anvil_site.databases.postgres import TUNABLE_SETTINGS
 from control.sizes import parse_size
-from dataplane.contracts import STORAGE_CLASSES, Profile
+from dataplane.contracts.values import STORAGE_CLASSES, Profile
 from gossip.addresses import parse_cluster_address
 
 Parse = Callable[[str], Any]

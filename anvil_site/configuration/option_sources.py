@@ -14,8 +14,8 @@ from typing import Any
 from anvil_site.configuration import option_kinds as kinds
 from anvil_site.configuration.env_file import decoded, parse_env_file
 from anvil_site.configuration.option_checks import contradictions
+from anvil_site.configuration.option_definition import BadOptions, Option, flag
 from anvil_site.configuration.option_kinds import Address
-from anvil_site.configuration.option_rows import BadOptions, Option, flag
 from anvil_site.configuration.options import OPTIONS, Options
 
 _LARGEST_DEFAULT_WORKERS = 8

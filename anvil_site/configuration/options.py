@@ -14,10 +14,10 @@ from pathlib import Path
 from anvil_site.configuration import option_kinds as kinds
 from anvil_site.configuration.data_options import DataOptions
 from anvil_site.configuration.option_checks import ADVICE_FOR_SECRETS
+from anvil_site.configuration.option_definition import BadOptions, Option
+from anvil_site.configuration.option_definition import option as _option
 from anvil_site.configuration.option_kinds import Address, Network
-from anvil_site.configuration.option_rows import BadOptions, Option
-from anvil_site.configuration.option_rows import option as _option
-from dataplane.contracts import Profile
+from dataplane.contracts.values import Profile
 from gossip.addresses import ClusterAddress
 
 

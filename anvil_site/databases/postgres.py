@@ -30,7 +30,7 @@ from urllib.parse import quote
 from anvil_site.child_process import Account, before_exec, can_traverse, unprivileged_account
 from anvil_site.databases.ballast import BALLAST_BYTES, free_ballast_if_needed
 from anvil_site.drive_calls import free_bytes
-from dataplane.failpoints import hit
+from dataplane.runtime.failpoints import hit
 from dataplane.shards.durable_directory import make_durable_directory, sync_directory
 
 GLOBAL_DATABASE = "anvil_global"

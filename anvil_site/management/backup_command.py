@@ -13,8 +13,8 @@ from typing import Any, TypeVar
 from django.core.management.base import CommandError
 
 from anvil_site.backup.progress import Progress
-from anvil_site.backup.target import BackupFailed, Target
-from control.backup_place import BackupPlace
+from anvil_site.backup.targets.base import BackupFailed, Target
+from control.backup_destination import BackupPlace
 from control.management.output import FAILED, ControlCommand
 from dataplane.runtime.sizes import format_size
 
@@ -55,15 +55,15 @@ def add_adopt(parser: ArgumentParser) -> None:
 
 def target_of(text: str) -> Target:
     """Open the backup target named by a PLACE argument. Raise `CommandError` if the argument is invalid."""
-    from anvil_site.backup.places import target_at
+    from anvil_site.backup.targets.locations import target_at
 
     return target_at(place_of(text))
 
 
 def place_of(text: str) -> BackupPlace:
     """Parse a PLACE argument. Raise `CommandError` if it is invalid."""
-    from anvil.s3.failures import CommandFailed
-    from anvil_site.backup.places import parse_place
+    from anvil.s3.errors import CommandFailed
+    from anvil_site.backup.targets.locations import parse_place
 
     try:
         return parse_place(text, os.environ)
@@ -75,7 +75,7 @@ def run_with_progress(work: Coroutine[Any, Any, Result], progress: Progress) -> 
     """Run `work` in a new event loop and display its progress. Raise `CommandError` on a backup or cluster failure."""
     from anvil_site.management.verification import progress_line
     from dataplane.errors import DomainError
-    from dataplane.jobs.leased import LeaseLostError
+    from dataplane.tasks.leased import LeaseLostError
     from dataplane.transport.base import ShardFailure
 
     async def run() -> Result:

@@ -13,21 +13,21 @@ from django.core.management.base import CommandError
 from django.db import close_old_connections
 
 from anvil_site.configuration.options import Options
-from anvil_site.management.lost_here import find_lost_here
+from anvil_site.management.lost_stores import find_lost_here
 from anvil_site.node.inspection import NotReadableError, local_stores, open_inspection
 from control.management.output import FAILED, ControlCommand, printable
 from control.management.store_rows import lost_store_row
 from control.services.buckets.bucket_pages import page_after
 from control.services.topology.lost_stores import LostStore
-from dataplane.contracts import StoreRecord
-from dataplane.jobs.verify.blob_proof import BlobProver
+from dataplane.contracts.values import StoreRecord
+from dataplane.jobs.verify.blob_check import BlobProver
 from dataplane.jobs.verify.verdicts import Depth, Finding, Totals
 from dataplane.jobs.verify.verify import VerifiedBucket, Verifier
 from dataplane.metadata.listings.inventory import Inventory
 from dataplane.runtime.sizes import format_size
+from dataplane.runtime.token_bucket import TokenBucket
 from dataplane.shards.inspect import Pace, ShardState
 from dataplane.shards.store_health import FaultReason
-from dataplane.token_bucket import TokenBucket
 
 INTERRUPTED = 130
 """The conventional exit status after SIGINT."""

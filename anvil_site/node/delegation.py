@@ -9,7 +9,7 @@ from typing import NamedTuple
 from anvil_site.configuration.options import Options
 from anvil_site.node.engine import Engine
 from control.deployment import installed
-from control.directory import DjangoDirectory
+from control.directory.lookups import DjangoDirectory
 from control.relations.adapter import DjangoPermissions
 from dataplane.metadata.journal.access_log_rows import AccessLogRows
 from dataplane.objects.delegation import Delegates

@@ -9,16 +9,16 @@ from pathlib import Path
 from typing import Protocol
 
 from anvil_site.configuration.options import Options
-from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import REGIONAL_ALIAS
 from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.cluster.peers import KnowPeers, region_transport
-from anvil_site.node.drives.database_room import reserves_by_device, room_for_rows
-from anvil_site.node.drives.store_watch import StoreWatch
+from anvil_site.node.database_access import urls_by_alias
+from anvil_site.node.drives.reserved_space import reserves_by_device, room_for_rows
+from anvil_site.node.drives.store_states import StoreWatch
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
-from control.directory import bucket_ids_of
-from dataplane.contracts import BlobRecord, Peer, RepairReason, StoreRecord
+from control.directory.lookups import bucket_ids_of
+from dataplane.contracts.values import BlobRecord, Peer, RepairReason, StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
@@ -33,8 +33,8 @@ from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.store import ObjectStore
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.fragments import OnDamage
-from dataplane.shards.placing import WriteSettings
 from dataplane.shards.reader import ShardReader
+from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
 from dataplane.transport.base import ShardTransport
 from dataplane.transport.local import LocalTransport

@@ -13,22 +13,22 @@ from functools import partial
 from pathlib import Path
 
 from anvil_site.configuration.options import Options
-from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import REGIONAL_ALIAS
 from anvil_site.databases.in_thread import in_thread
-from anvil_site.layout import Layout
 from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.cluster.membership_feed import feed_path, look
 from anvil_site.node.cluster.peers import region_transport
+from anvil_site.node.database_access import urls_by_alias
 from anvil_site.node.processes.running_node import read_running_node
 from anvil_site.node.state.primary_store import find_layout
+from anvil_site.storage_layout import Layout
 from control.services.topology import nodes
 from control.services.topology import stores as stores_service
-from dataplane.contracts import StoreRecord
+from dataplane.contracts.values import StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
-from dataplane.drive_thread import start_drive_call
 from dataplane.metadata.database.pool import MetadataPool
+from dataplane.runtime.drive_thread import start_drive_call
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.identity import NotAStore, read_identity
 from dataplane.shards.layout import SHARDS_DIRECTORY

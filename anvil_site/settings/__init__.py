@@ -2,7 +2,7 @@
 
 Deployments differ only in environment variables, and the package can be imported without any. The defaults serve
 `manage.py check`, mypy and the tests. `anvil_serve` and `manage.py` put the node's real values into the environment
-before Django is set up (see `configuration/options.py` and `databases/database_access.py`).
+before Django is set up (see `configuration/options.py` and `anvil_site/node/database_access.py`).
 """
 
 from __future__ import annotations

@@ -18,7 +18,7 @@ def _cache() -> dict[str, Any]:
             "OPTIONS": {"MAX_ENTRIES": 10_000},
         }
     return {
-        "BACKEND": "anvil_site.redis_cache.RedisCache",
+        "BACKEND": "anvil_site.web.redis_cache.RedisCache",
         "LOCATION": option_text("REDIS_URL", os.environ),
         "TIMEOUT": timeout_seconds,
         "KEY_PREFIX": "anvil",

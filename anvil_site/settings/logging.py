@@ -1,4 +1,4 @@
-"""Disables Django's logging setup. `anvil_site/logs.py` configures logging once per process."""
+"""Disables Django's logging setup. `anvil_site/observability/logs.py` configures logging once per process."""
 
 from __future__ import annotations
 

@@ -16,7 +16,7 @@ REST_FRAMEWORK = {
     "DEFAULT_FILTER_BACKENDS": ["control.api.filters.StrictFilterBackend"],
     "DEFAULT_RENDERER_CLASSES": ["rest_framework.renderers.JSONRenderer"],
     "DEFAULT_PARSER_CLASSES": ["control.api.parsers.SavedJSONParser"],
-    "DEFAULT_SCHEMA_CLASS": "control.api.description.DescribedSchema",
+    "DEFAULT_SCHEMA_CLASS": "control.api.openapi.DescribedSchema",
     "DEFAULT_VERSIONING_CLASS": None,
     "TEST_REQUEST_DEFAULT_FORMAT": "json",
 }
@@ -42,9 +42,9 @@ SPECTACULAR_SETTINGS = {
     "REDOC_DIST": "SIDECAR",
     "SCHEMA_PATH_PREFIX": "/api/v1",
     "COMPONENT_SPLIT_REQUEST": True,
-    "POSTPROCESSING_HOOKS": ["drf_spectacular.hooks.postprocess_schema_enums", "control.api.description.complete"],
+    "POSTPROCESSING_HOOKS": ["drf_spectacular.hooks.postprocess_schema_enums", "control.api.openapi.complete"],
     "ENUM_NAME_OVERRIDES": {
         "BucketStateEnum": "control.models.bucket.BucketPhase",
-        "StoreStateEnum": "dataplane.contracts.StoreState",
+        "StoreStateEnum": "dataplane.contracts.values.StoreState",
     },
 }

@@ -41,7 +41,7 @@ SESSION_COOKIE_HTTPONLY = True
 SESSION_COOKIE_SAMESITE = "Lax"
 SESSION_COOKIE_NAME = "anvil_session"
 CSRF_COOKIE_NAME = "anvil_csrf"
-# `anvil_site.console_tls` makes the cookies Secure where the browser came by https.
+# `anvil_site.web.console_tls` makes the cookies Secure where the browser came by https.
 
 AUTH_PASSWORD_VALIDATORS = [
     {"NAME": "django.contrib.auth.password_validation.UserAttributeSimilarityValidator"},

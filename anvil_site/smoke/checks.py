@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from anvil_site.smoke import object_checks, service_checks
-from anvil_site.smoke.outcomes import Check
+from anvil_site.smoke.runner import Check
 
 CHECKS: Final = (
     Check("the node is ready", service_checks.ready),

@@ -9,12 +9,12 @@ from importlib.util import find_spec
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from anvil.s3.failures import NotThere, Refused
-from anvil_site.s3client.store import Place
-from anvil_site.smoke.outcomes import CheckFailed, NotConfigured
+from anvil.s3.errors import NotThere, Refused
+from anvil_cli.s3.client import Place
+from anvil_site.smoke.context import GROUP, Trial
+from anvil_site.smoke.runner import CheckFailed, NotConfigured
 from anvil_site.smoke.signed_requests import put_in_signed_chunks
-from anvil_site.smoke.trial import GROUP, Trial
-from dataplane.native.blocking import native_calls
+from dataplane.native.blocking_client import native_calls
 
 _LARGE = 1 << 20
 """An object size that is large enough to be stored in shards instead of the database."""

@@ -12,26 +12,26 @@ from typing import Any, Final
 
 from django.db.models.functions import Now
 
-from anvil.s3.failures import NotThere, Refused
-from anvil_site.backup.instant import one_instant
+from anvil.s3.errors import NotThere, Refused
+from anvil_cli.s3.client import Place, Store
+from anvil_cli.s3.watch import Told, WatchRefused, follow
+from anvil_site.backup.snapshot import one_instant
 from anvil_site.backup.tables import tables_of
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import GLOBAL_ALIAS
-from anvil_site.management.s3_requests import ask
-from anvil_site.management.watch_client import Told, WatchRefused, follow
-from anvil_site.s3client.store import Place, Store
-from anvil_site.smoke.outcomes import CheckFailed, NotConfigured
+from anvil_site.node.database_access import urls_by_alias
+from anvil_site.s3_requests import ask
+from anvil_site.smoke.context import ORIGIN, Trial, new_app, store_of
+from anvil_site.smoke.runner import CheckFailed, NotConfigured
 from anvil_site.smoke.signed_requests import ask_vectors
-from anvil_site.smoke.trial import ORIGIN, Trial, new_app, store_of
 from control.models import BackupSchedule, Tenant
-from control.relations import governed_buckets, relationships
+from control.relations import bucket_relations, relationships
+from control.services.backup_schedules import LATE_SECONDS
 from control.services.lookup import bucket_named
-from control.services.repair.backup_schedules import LATE_SECONDS
-from dataplane.authz.questions import Change, Update
-from dataplane.authz.relationship import parse_relationship
 from dataplane.metadata.models import VectorItemRow
-from dataplane.metadata.vectors.item_rows import VectorsUnavailable
+from dataplane.relations.api_types import Change, Update
+from dataplane.relations.relationship import parse_relationship
+from dataplane.search.vectors.item_rows import VectorsUnavailable
 
 _SECONDS: Final = 10.0
 _PAUSE_SECONDS: Final = 0.2
@@ -80,7 +80,7 @@ def indexes(trial: Trial) -> str:
 
 
 def relations(trial: Trial) -> str:
-    bucket = governed_buckets.switch(bucket_named(trial.bucket), on=True, origin=ORIGIN)
+    bucket = bucket_relations.switch(bucket_named(trial.bucket), on=True, origin=ORIGIN)
     place = Place(trial.bucket, "shared")
     trial.store.put(place, b"x", 1, {})
     tenant = Tenant.objects.get(pk=bucket.tenant_id)

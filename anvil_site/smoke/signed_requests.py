@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.request_signing import encoded_path, signed_headers
 from anvil.s3.signature import SERVICE, TERMINATOR, signing_key
-from anvil_site.smoke.outcomes import CheckFailed
+from anvil_site.smoke.runner import CheckFailed
 
 _SECONDS: Final = 20.0
 _STREAMED: Final = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"

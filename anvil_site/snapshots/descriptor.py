@@ -13,7 +13,7 @@ from dataclasses import asdict, dataclass
 from typing import Final
 
 from anvil_site.backup.manifest import Manifest
-from anvil_site.backup.target import BackupFailed, DamagedFile
+from anvil_site.backup.targets.base import BackupFailed, DamagedFile
 from anvil_site.snapshots.layout import SnapshotLayout, snapshot_name
 from dataplane.crypto.keys import BrokenSeal, KeyRing
 from dataplane.errors import EncryptionKeyMissing

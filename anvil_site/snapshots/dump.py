@@ -11,18 +11,18 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from anvil_site.backup.deployment import regional_database_id
-from anvil_site.backup.instant import one_instant
 from anvil_site.backup.manifest import Manifest
 from anvil_site.backup.progress import Progress
+from anvil_site.backup.snapshot import one_instant
 from anvil_site.backup.table_files import write_tables
-from anvil_site.backup.target import BackupFailed
+from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.configuration.options import Options
-from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import GLOBAL_ALIAS
+from anvil_site.node.database_access import urls_by_alias
 from anvil_site.snapshots.contents import snapshot_tables
 from anvil_site.snapshots.descriptor import ListedStore
 from anvil_site.snapshots.layout import SnapshotLayout
-from dataplane.contracts import StoreState
+from dataplane.contracts.values import StoreState
 
 Dump = tuple[Manifest, tuple[ListedStore, ...]]
 

@@ -9,18 +9,18 @@ import asyncio
 import time
 from typing import Final
 
-from anvil_site.backup.target import BackupFailed
+from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
 from anvil_site.snapshots.catalog import LEASE_NAME, Catalog, Schedule
 from anvil_site.snapshots.contents import DatabaseState, read_state
-from anvil_site.snapshots.upkeep import Upkeep
-from dataplane import metrics
+from anvil_site.snapshots.maintenance import Upkeep
 from dataplane.errors import Unavailable
-from dataplane.jobs.leased import LeaseKeeper
 from dataplane.jobs.scans.passes import PassRows
-from dataplane.leases.state import HeldLease
+from dataplane.tasks.lease_state import HeldLease
+from dataplane.tasks.leased import LeaseKeeper
 from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardTransport
 
 _POLL_SECONDS: Final = 30.0

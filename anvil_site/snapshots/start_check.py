@@ -11,18 +11,21 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from anvil_site.backup.instant import Connection, connected
-from anvil_site.backup.target import BackupFailed
+import psycopg
+
+from anvil_site.backup.snapshot import Connection, connected
+from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.configuration.options import Options
-from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
-from anvil_site.layout import StorageError
+from anvil_site.node.database_access import urls_by_alias
 from anvil_site.snapshots.catalog import LEASE_NAME, Catalog
-from anvil_site.snapshots.database_facts import has_table, tables_with_rows
+from anvil_site.snapshots.introspection import has_table, tables_with_rows
 from anvil_site.snapshots.layout import snapshot_name
 from anvil_site.snapshots.local_files import StorePath, find_stores, shards_in
-from anvil_site.snapshots.reading import LocalShardFiles, finished_prefixes
+from anvil_site.snapshots.reader import LocalShardFiles, finished_prefixes
 from anvil_site.snapshots.recovery.staging import is_under_way
+from anvil_site.storage_layout import StorageError
+from dataplane.contracts.values import StoreRecord
 from dataplane.metadata.database.tables import BUCKET_STATE, LEASE
 
 logger = logging.getLogger(__name__)
@@ -99,3 +102,11 @@ def _warn_of_later_snapshot(stores: Sequence[StorePath], regional: Connection) -
             _GUIDE,
             extra={"snapshot": snapshot_name(max(prefixes))},
         )
+
+
+def hold_unknown_shards(regional_url: str, stores: Sequence[StoreRecord]) -> None:
+    """Protect unknown shards from deletion after an accepted data loss, because a newer database may still be found."""
+    from anvil_site.snapshots.recovery import loader  # noqa: PLC0415 - needed in this case only
+
+    with psycopg.connect(regional_url) as connection:
+        loader.hold_unknown_shards(connection, [store.number for store in stores])

@@ -6,16 +6,16 @@ import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
-from anvil_site.backup.target import BackupFailed
+from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.snapshots.layout import DESCRIPTOR_PIECE, PIECE_BYTES, SnapshotLayout
-from dataplane.contracts import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, Profile
 from dataplane.erasure.codec import codec_for
 from dataplane.placement.domains import domain_count, spread
 from dataplane.placement.rendezvous import ranked
 from dataplane.shards.inspect import ShardState, inspect_shard
-from dataplane.shards.placing import fitting_profiles
 from dataplane.shards.rebuild import ShardsInWriting
 from dataplane.shards.snapshot_ids import piece_id
+from dataplane.shards.store_selection import fitting_profiles
 from dataplane.transport.base import ShardFailure, ShardTransport
 
 _COPIES_AT_ONCE = 16

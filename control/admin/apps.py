@@ -28,7 +28,7 @@ from control.admin.identity.fields import (
 from control.admin.secrets import Issued, shown_once
 from control.deployment import installed
 from control.models import App, Credential, Grant
-from control.services.accounts import apps, credentials, policies
+from control.services.accounts import apps, credentials, grants
 from control.services.origin import Origin
 from dataplane.access.actions import ACTIONS, EVERYTHING, FAMILIES
 
@@ -198,7 +198,7 @@ class GrantAddForm(ServiceForm):
         help_texts = {"resource": "BUCKET, BUCKET/KEY, a prefix that ends in *, or * for all of the tenant's."}
 
     def create(self, given: dict[str, Any], origin: Origin) -> Grant:
-        grant, _ = policies.grant(given["app"], action=given["action"], resource=given["resource"], origin=origin)
+        grant, _ = grants.grant(given["app"], action=given["action"], resource=given["resource"], origin=origin)
         return grant
 
 
@@ -217,4 +217,4 @@ class GrantAdmin(ConsoleAdmin):
         return lookup == "app__id__exact" or super().lookup_allowed(lookup, value, request)
 
     def remove(self, row: Grant, origin: Origin) -> None:
-        policies.revoke(row.app, action=row.action, resource=row.resource, origin=origin)
+        grants.revoke(row.app, action=row.action, resource=row.resource, origin=origin)

@@ -35,9 +35,9 @@ from control.bucket_settings.fields import (
 from control.bucket_settings.quotas import parse_quota
 from control.bucket_settings.tabs import QUOTA, TABS
 from control.models import Bucket, Webhook
-from control.objects import trail
-from control.objects.client import StoreRefusal
-from control.services.accounts.allowances import QUOTA_FIELDS
+from control.object_access import audit_trail
+from control.object_access.client import StoreRefusal
+from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets
 from dataplane.errors import DomainError
 
@@ -132,7 +132,9 @@ class SettingsView(BucketView):
         """Store the configuration document and write an audit entry. Empty text deletes a removable configuration."""
         method = "PUT" if text or not self.tab.removable else "DELETE"
         self.objects.ask(method, query=[(self.tab.parameter, "")], body=text.encode())
-        trail.note(origin_of(request), "bucket.change_settings", self.bucket, self.tab.name, identity=self.acting_as)
+        audit_trail.note(
+            origin_of(request), "bucket.change_settings", self.bucket, self.tab.name, identity=self.acting_as
+        )
 
     def _filled(self, request: HttpRequest, base: str) -> Element:
         """Apply the submitted fields to `base`, the document from which the form was rendered, and return the

@@ -22,7 +22,7 @@ from control.admin.tenancy import tenant_of
 from control.admin.usage import beside, learn_usage, usage_of
 from control.deployment import installed
 from control.models import Bucket
-from control.relations import governed_buckets
+from control.relations import bucket_relations
 from control.services.buckets import buckets
 from control.services.origin import Origin
 
@@ -53,7 +53,7 @@ class BucketChangeForm(ServiceForm):
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
-        self.initial["relations"] = governed_buckets.is_on(self.instance)
+        self.initial["relations"] = bucket_relations.is_on(self.instance)
         if tenant_of(self.request) is not None:  # it takes room of all tenants
             profile = self.fields["profile"]
             profile.disabled = True
@@ -72,7 +72,7 @@ class BucketChangeForm(ServiceForm):
 
     @transaction.atomic
     def change(self, row: Bucket, given: dict[str, Any], origin: Origin) -> Bucket:
-        row = governed_buckets.switch(row, on=given["relations"], origin=origin)
+        row = bucket_relations.switch(row, on=given["relations"], origin=origin)
         row = buckets.set_profile(row, given["profile"] or buckets.DEFAULT_PROFILE, origin=origin)
         return buckets.set_public_access(row, allowed=given["public_read"], origin=origin)
 

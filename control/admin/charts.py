@@ -13,14 +13,14 @@ from django.http import HttpRequest, HttpResponse
 from control.admin.usage import usage_of
 from control.deployment import installed
 from control.models import Bucket, Node, Store, Tenant
-from control.services.topology.room import room_of
+from control.services.topology.capacity import room_of
 from control.statistics.charts import COUNT, SECONDS, SIZE, Chart, Line, draw, moment_text, ticks
 from control.statistics.forecast import full_text
 from control.statistics.history import SPANS, History, Point, Span, history_of, joined
-from control.statistics.texts import count_text, seconds_text, size_text
-from dataplane.contracts import StoreState
+from control.statistics.number_format import count_text, seconds_text, size_text
+from dataplane.contracts.values import StoreState
 from dataplane.metadata.models import BucketUsageRow
-from dataplane.traffic import REGION, bucket_subject, node_subject, tenant_subject
+from dataplane.telemetry.traffic import REGION, bucket_subject, node_subject, tenant_subject
 
 _PERIODS = {
     "day": ("%H:00", lambda moment: (moment.date(), moment.hour)),

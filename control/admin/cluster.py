@@ -22,9 +22,9 @@ from control.management.cluster_rows import healing_row, redundancy_row
 from control.services import cluster_status
 from control.services.cluster_status import ClusterStatus, NodeStatus, unusual
 from control.services.origin import Origin
-from control.services.repair import healing_pause
-from control.services.topology import node_life
-from dataplane.contracts import StoreState
+from control.services.repair import repair_pause
+from control.services.topology import node_lifecycle
+from dataplane.contracts.values import StoreState
 from dataplane.errors import DomainError
 
 NAME = "control_cluster"
@@ -93,7 +93,7 @@ class ClusterView(View):
         assert self.admin is not None
         question, consequence, button = _QUESTIONS[action]
         named = request.POST.get("node", "")
-        node = node_life.node_named(named, region=installed().regional.region) if action != "pause" else None
+        node = node_lifecycle.node_named(named, region=installed().regional.region) if action != "pause" else None
         try:
             now = str(cluster_status.status().redundancy)
         except (DatabaseError, InterfaceError):
@@ -122,22 +122,22 @@ def _do(action: str, given: Any, origin: Origin) -> str:
     region = installed().regional.region
     match action:
         case "pause":
-            healing_pause.pause(region, origin=origin)
+            repair_pause.pause(region, origin=origin)
             return "All nodes follow within seconds and finish objects in progress."
         case "resume":
-            healing_pause.resume(region, origin=origin)
+            repair_pause.resume(region, origin=origin)
             return "Repairs resume within seconds."
-    node = node_life.node_named(given.get("node", ""), region=region)
+    node = node_lifecycle.node_named(given.get("node", ""), region=region)
     name = node.hostname or node.node_id
     match action:
         case "drain":
-            node_life.drain(node, origin=origin)
+            node_lifecycle.drain(node, origin=origin)
             return f"{name} is draining: its shards move to the other nodes while it keeps serving."
         case "keep":
-            node_life.cancel_drain(node, origin=origin)
+            node_lifecycle.cancel_drain(node, origin=origin)
             return f"{name} is active again."
         case "remove":
-            node_life.remove(node, origin=origin)
+            node_lifecycle.remove(node, origin=origin)
             return f"{name} was removed. Stop it if it still runs."
     raise PermissionDenied
 

@@ -12,13 +12,13 @@ from django.urls import reverse
 
 from control.admin.base import counted
 from control.admin.charts import charts_of, region_charts
-from control.admin.first_steps import FEW_VERSIONS, first_steps
+from control.admin.getting_started import FEW_VERSIONS, first_steps
 from control.admin.repair import repair_card
 from control.admin.tenancy import tenant_of
 from control.deployment import installed
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant
-from control.services.topology.room import room_of
-from dataplane.contracts import StoreState
+from control.services.topology.capacity import room_of
+from dataplane.contracts.values import StoreState
 from dataplane.metadata.models import BucketUsageRow
 
 LAST_CHANGES = 10

@@ -16,7 +16,6 @@ from django.views.generic import View
 
 from control.admin.tenancy import tenant_of
 from control.models import Bucket, Tenant
-from dataplane.metadata.indexes.changed_keys import NAME as READER
 from dataplane.metadata.journal.horizon import SLACK
 from dataplane.metadata.models import (
     IndexDocumentRow,
@@ -27,6 +26,7 @@ from dataplane.metadata.models import (
     VectorIndexRow,
     VectorItemRow,
 )
+from dataplane.search.postgres.changed_keys import NAME as READER
 
 INDEXES: Final = "control_indexes"
 PAGE_LENGTH: Final = 50

@@ -9,7 +9,7 @@ from django.http import HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
 from django.urls import reverse
 
-from control.admin.first_steps import first_steps
+from control.admin.getting_started import first_steps
 from control.services.accounts.credentials import IssuedCredential
 from control.services.accounts.webhooks import IssuedWebhook
 

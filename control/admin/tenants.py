@@ -12,7 +12,7 @@ from control.admin.charts import ChartedAdmin
 from control.admin.usage import SizeField, usage_of_tenant
 from control.models import Tenant
 from control.services.accounts import tenants
-from control.services.accounts.allowances import QUOTA_FIELDS, RATE_FIELDS
+from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS
 from control.services.origin import Origin
 
 

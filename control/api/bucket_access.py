@@ -11,9 +11,9 @@ from rest_framework.request import Request
 
 from control.deployment import installed
 from control.models import AdminUser, Bucket
-from control.objects.client import BucketObjects, StoreRefusal
-from control.objects.identities import Identity, identities_of, identity_named, signing_key
-from control.objects.port import StoreSilent
+from control.object_access.client import BucketObjects, StoreRefusal
+from control.object_access.identities import Identity, identities_of, identity_named, signing_key
+from control.object_access.port import StoreSilent
 from dataplane.errors import NoSuchResource, Unavailable
 
 SIGNED_SECONDS: Final = 60

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from control.iam.call import Call, Result
 from control.iam.keys import MAX_KEYS
-from control.services.iam import groups, managed, owned, roles, users
+from control.services.iam import groups, identity_policies, managed_policies, roles, users
 
 
 def get_account_summary(call: Call) -> Result:
@@ -17,15 +17,15 @@ def get_account_summary(call: Call) -> Result:
         "Roles": tenant.iam_roles.count(),
         "RolesQuota": roles.MAX_ROLES,
         "Policies": tenant.iam_policies.count(),
-        "PoliciesQuota": managed.MAX_POLICIES,
+        "PoliciesQuota": managed_policies.MAX_POLICIES,
         "Providers": tenant.open_id_providers.count(),
         "AccessKeysPerUserQuota": MAX_KEYS,
         "GroupsPerUserQuota": groups.MAX_GROUPS_PER_USER,
-        "PolicySizeQuota": managed.MAX_CHARACTERS,
-        "VersionsPerPolicyQuota": managed.MAX_VERSIONS,
-        "AttachedPoliciesPerUserQuota": owned.MAX_ATTACHED,
-        "AttachedPoliciesPerGroupQuota": owned.MAX_ATTACHED,
-        "AttachedPoliciesPerRoleQuota": owned.MAX_ATTACHED,
+        "PolicySizeQuota": managed_policies.MAX_CHARACTERS,
+        "VersionsPerPolicyQuota": managed_policies.MAX_VERSIONS,
+        "AttachedPoliciesPerUserQuota": identity_policies.MAX_ATTACHED,
+        "AttachedPoliciesPerGroupQuota": identity_policies.MAX_ATTACHED,
+        "AttachedPoliciesPerRoleQuota": identity_policies.MAX_ATTACHED,
         "AssumeRolePolicySizeQuota": roles.MAX_TRUST_CHARACTERS,
     }
     return {"SummaryMap": tuple(summary.items())}

@@ -16,15 +16,15 @@ from django.db import models
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Lower
 
-from control.iam.subjects import Subject
+from control.iam.resource_types import Subject
 from control.models import App, IamGroup, IamPolicy, IamRole, Tenant
-from control.services.iam import managed, scope
+from control.services.iam import entities, managed_policies
 from control.services.origin import Origin
 from dataplane.access.policy.principals import ROOT_APP
-from dataplane.contracts import Principal
+from dataplane.contracts.identity import PrincipalKind
+from dataplane.contracts.values import Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument, NoSuchResource
-from dataplane.identity import PrincipalKind
 from dataplane.ports import AccountCall
 
 Row = TypeVar("Row", bound=models.Model)
@@ -137,18 +137,18 @@ class Call:
         return App.objects.select_related("tenant", "boundary").get(pk=self.principal.app_id)
 
     def user(self) -> App:
-        return scope.named(self.users, "user", self.text("UserName"))
+        return entities.named(self.users, "user", self.text("UserName"))
 
     def user_or_caller(self) -> App:
         return self.user() if self.find("UserName") else self.caller()
 
     def group(self) -> IamGroup:
         rows = IamGroup.objects.select_related("tenant").filter(tenant=self.tenant)
-        return scope.named(rows, "group", self.text("GroupName"))
+        return entities.named(rows, "group", self.text("GroupName"))
 
     def role(self) -> IamRole:
         rows = IamRole.objects.select_related("tenant", "boundary").filter(tenant=self.tenant)
-        return scope.named(rows, "role", self.text("RoleName"))
+        return entities.named(rows, "role", self.text("RoleName"))
 
     def owner(self) -> App | IamGroup | IamRole:
         """Return the user, group or role whose policies the operation targets."""
@@ -175,7 +175,7 @@ class Call:
         if account == "aws":
             if path != "/":  # A second ARN for the same policy would evade conditions on iam:PolicyARN.
                 raise NoSuchResource("policy", arn)
-            return managed.of_aws(name)
+            return managed_policies.of_aws(name)
         if role_tenant is not None and self._request.principal is None:
             tenant, own_account = role_tenant, self.deployment.account_of(role_tenant.name)
         else:

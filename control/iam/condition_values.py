@@ -6,7 +6,7 @@ from typing import Final
 
 from control.iam.call import Call
 from control.iam.providers import provider_of
-from control.iam.subjects import Subject
+from control.iam.resource_types import Subject
 from control.models import App, IamPolicy, IamRole, OpenIdProvider
 from dataplane.access.policy.patterns import Doubt, Values
 from dataplane.errors import InvalidArgument, NoSuchResource

@@ -25,7 +25,7 @@ from urllib.parse import SplitResult, urlsplit
 import jwt
 
 from dataplane.errors import IssuerUnreachable, Overloaded
-from dataplane.transport.outbound import make_connection
+from dataplane.net.outbound import make_connection
 
 Kept = TypeVar("Kept")
 Source = tuple[str, frozenset[str]]

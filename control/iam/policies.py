@@ -10,7 +10,7 @@ from django.db.models import Q
 
 from control.iam.call import Call, Place, Result, tag_list
 from control.models import App, IamGroup, IamPolicy, IamPolicyVersion, IamRole
-from control.services.iam import managed
+from control.services.iam import managed_policies
 from control.services.iam.aws_policies import AWS_POLICIES
 from dataplane.access.policy.principals import unique_id
 from dataplane.errors import InvalidArgument
@@ -31,8 +31,8 @@ def _described(call: Call, policy: IamPolicy) -> Result:
         "Arn": call.arn("policy", policy),
         "Path": policy.path,
         "DefaultVersionId": f"v{policy.default_version}",
-        "AttachmentCount": managed.attachments(policy, call.principal.tenant_id),
-        "PermissionsBoundaryUsageCount": managed.boundaries(policy, call.principal.tenant_id),
+        "AttachmentCount": managed_policies.attachments(policy, call.principal.tenant_id),
+        "PermissionsBoundaryUsageCount": managed_policies.boundaries(policy, call.principal.tenant_id),
         "IsAttachable": True,
         "CreateDate": policy.created_at,
         "UpdateDate": policy.updated_at,
@@ -40,7 +40,7 @@ def _described(call: Call, policy: IamPolicy) -> Result:
 
 
 def create_policy(call: Call) -> Result:
-    policy = managed.create(
+    policy = managed_policies.create(
         call.tenant.pk,
         call.text("PolicyName"),
         call.text("PolicyDocument"),
@@ -64,7 +64,7 @@ def list_policies(call: Call) -> Result:
     own, of_aws = Q(tenant=call.tenant), Q(tenant=None)
     if where != "Local":
         for name in AWS_POLICIES:
-            managed.of_aws(name)
+            managed_policies.of_aws(name)
     rows = IamPolicy.objects.filter({"All": own | of_aws, "AWS": of_aws, "Local": own}[where])
     rows = rows.filter(path__startswith=call.path_prefix())
     tenant, usage = call.tenant, _usage(call)
@@ -77,7 +77,7 @@ def list_policies(call: Call) -> Result:
 
 
 def delete_policy(call: Call) -> None:
-    managed.delete(call.policy(), origin=call.origin)
+    managed_policies.delete(call.policy(), origin=call.origin)
 
 
 def _version(policy: IamPolicy, row: IamPolicyVersion) -> Result:
@@ -90,7 +90,7 @@ def _version(policy: IamPolicy, row: IamPolicyVersion) -> Result:
 
 def create_policy_version(call: Call) -> Result:
     policy = call.policy()
-    row = managed.add_version(
+    row = managed_policies.add_version(
         policy, call.text("PolicyDocument"), as_default=call.flag("SetAsDefault"), origin=call.origin
     )
     row.refresh_from_db()
@@ -103,8 +103,8 @@ def get_policy_version(call: Call) -> Result:
     if policy.tenant_id is None:
         said = {"VersionId": "v1", "IsDefaultVersion": True, "CreateDate": policy.created_at}
     else:
-        said = _version(policy, managed.version(policy, number))
-    return {"PolicyVersion": {"Document": quote(managed.text_of(policy, number), safe=""), **said}}
+        said = _version(policy, managed_policies.version(policy, number))
+    return {"PolicyVersion": {"Document": quote(managed_policies.text_of(policy, number), safe=""), **said}}
 
 
 def list_policy_versions(call: Call) -> Result:
@@ -118,11 +118,11 @@ def list_policy_versions(call: Call) -> Result:
 
 
 def delete_policy_version(call: Call) -> None:
-    managed.delete_version(call.policy(), _number(call), origin=call.origin)
+    managed_policies.delete_version(call.policy(), _number(call), origin=call.origin)
 
 
 def set_default_policy_version(call: Call) -> None:
-    managed.set_default(call.policy(), _number(call), origin=call.origin)
+    managed_policies.set_default(call.policy(), _number(call), origin=call.origin)
 
 
 def _number(call: Call) -> int:
@@ -135,13 +135,13 @@ def _number(call: Call) -> int:
 
 def tag_policy(call: Call) -> None:
     policy = call.policy()
-    managed.set_tags(policy, {**policy.tags, **call.tags()}, origin=call.origin)
+    managed_policies.set_tags(policy, {**policy.tags, **call.tags()}, origin=call.origin)
 
 
 def untag_policy(call: Call) -> None:
     policy, gone = call.policy(), call.texts("TagKeys")
     kept = {key: value for key, value in policy.tags.items() if key not in gone}
-    managed.set_tags(policy, kept, origin=call.origin)
+    managed_policies.set_tags(policy, kept, origin=call.origin)
 
 
 def list_policy_tags(call: Call) -> Result:

@@ -12,20 +12,20 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from control.iam.call import Call, Result, moment
-from control.iam.handover import Handover, Tags, asked_for
 from control.iam.keys import TEMPORARY_KEY, new_key_id
+from control.iam.session_tags import Handover, Tags, asked_for
 from control.models import IamRole
-from control.services.iam import managed
-from control.services.iam.scope import check_tags
+from control.services.iam import managed_policies
+from control.services.iam.entities import check_tags
 from dataplane.access.decide import decide_assumption
-from dataplane.access.policy.catalogue import normal_key
+from dataplane.access.policy.catalog import normal_key
 from dataplane.access.policy.document import Policy, Question
 from dataplane.access.policy.identity import parse_identity_policy, read_stored_trust
 from dataplane.access.policy.principals import ROOT_APP, caller_arn, unique_id, user_id
 from dataplane.access.sessions import MAX_TOKEN_CHARACTERS, SessionClaims, seal_claims
-from dataplane.contracts import Principal
+from dataplane.contracts.identity import PrincipalKind, Session
+from dataplane.contracts.values import Principal
 from dataplane.errors import AccessDenied, InvalidArgument
-from dataplane.identity import PrincipalKind, Session
 
 _SHORTEST_SECONDS = 900
 _HOUR_SECONDS = 3_600
@@ -148,7 +148,7 @@ def session_policies(call: Call, role: IamRole | None = None) -> tuple[str, ...]
         arns.append(arn)
     if len(arns) > _MAX_POLICY_ARNS:
         raise InvalidArgument("policyArns", len(arns), f"{_MAX_POLICY_ARNS} at most are allowed.")
-    texts += [managed.text_of(call.policy_of(arn, role.tenant if role else None)) for arn in arns]
+    texts += [managed_policies.text_of(call.policy_of(arn, role.tenant if role else None)) for arn in arns]
     return tuple(texts) or None
 
 

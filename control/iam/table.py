@@ -6,9 +6,20 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from control.iam import account, foreign_credentials, groups, keys, owned, policies, providers, roles, sts, users
+from control.iam import (
+    account,
+    credential_stubs,
+    groups,
+    identity_policies,
+    keys,
+    policies,
+    providers,
+    roles,
+    sts,
+    users,
+)
 from control.iam.call import Call, Result
-from control.iam.subjects import Subject
+from control.iam.resource_types import Subject
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,13 +35,13 @@ class Operation:
 def _of_owner(kind: str, subject: Subject) -> dict[str, Operation]:
     """Return the policy operations for users, groups or roles, which are the same for all three."""
     return {
-        f"Put{kind}Policy": Operation(owned.put_policy, subject),
-        f"Get{kind}Policy": Operation(owned.get_policy, subject),
-        f"Delete{kind}Policy": Operation(owned.delete_policy, subject),
-        f"List{kind}Policies": Operation(owned.list_policies, subject),
-        f"Attach{kind}Policy": Operation(owned.attach_policy, subject),
-        f"Detach{kind}Policy": Operation(owned.detach_policy, subject),
-        f"ListAttached{kind}Policies": Operation(owned.list_attached_policies, subject),
+        f"Put{kind}Policy": Operation(identity_policies.put_policy, subject),
+        f"Get{kind}Policy": Operation(identity_policies.get_policy, subject),
+        f"Delete{kind}Policy": Operation(identity_policies.delete_policy, subject),
+        f"List{kind}Policies": Operation(identity_policies.list_policies, subject),
+        f"Attach{kind}Policy": Operation(identity_policies.attach_policy, subject),
+        f"Detach{kind}Policy": Operation(identity_policies.detach_policy, subject),
+        f"ListAttached{kind}Policies": Operation(identity_policies.list_attached_policies, subject),
     }
 
 
@@ -43,20 +54,20 @@ IAM: Final[Mapping[str, Operation]] = {
     "TagUser": Operation(users.tag_user, Subject.USER),
     "UntagUser": Operation(users.untag_user, Subject.USER),
     "ListUserTags": Operation(users.list_user_tags, Subject.USER),
-    "PutUserPermissionsBoundary": Operation(owned.put_boundary, Subject.USER),
-    "DeleteUserPermissionsBoundary": Operation(owned.delete_boundary, Subject.USER),
+    "PutUserPermissionsBoundary": Operation(identity_policies.put_boundary, Subject.USER),
+    "DeleteUserPermissionsBoundary": Operation(identity_policies.delete_boundary, Subject.USER),
     "CreateAccessKey": Operation(keys.create_access_key, Subject.USER),
     "ListAccessKeys": Operation(keys.list_access_keys, Subject.USER),
     "UpdateAccessKey": Operation(keys.update_access_key, Subject.USER),
     "DeleteAccessKey": Operation(keys.delete_access_key, Subject.USER),
     **_of_owner("User", Subject.USER),
-    "ListSSHPublicKeys": Operation(foreign_credentials.list_ssh_public_keys, Subject.USER),
-    "ListMFADevices": Operation(foreign_credentials.list_mfa_devices, Subject.USER),
-    "ListVirtualMFADevices": Operation(foreign_credentials.list_virtual_mfa_devices, Subject.ACCOUNT),
-    "ListSigningCertificates": Operation(foreign_credentials.list_signing_certificates, Subject.USER),
-    "ListServiceSpecificCredentials": Operation(foreign_credentials.list_service_specific_credentials, Subject.USER),
-    "GetLoginProfile": Operation(foreign_credentials.get_login_profile, Subject.USER),
-    "DeleteLoginProfile": Operation(foreign_credentials.delete_login_profile, Subject.USER),
+    "ListSSHPublicKeys": Operation(credential_stubs.list_ssh_public_keys, Subject.USER),
+    "ListMFADevices": Operation(credential_stubs.list_mfa_devices, Subject.USER),
+    "ListVirtualMFADevices": Operation(credential_stubs.list_virtual_mfa_devices, Subject.ACCOUNT),
+    "ListSigningCertificates": Operation(credential_stubs.list_signing_certificates, Subject.USER),
+    "ListServiceSpecificCredentials": Operation(credential_stubs.list_service_specific_credentials, Subject.USER),
+    "GetLoginProfile": Operation(credential_stubs.get_login_profile, Subject.USER),
+    "DeleteLoginProfile": Operation(credential_stubs.delete_login_profile, Subject.USER),
     "CreateGroup": Operation(groups.create_group, Subject.GROUP),
     "GetGroup": Operation(groups.get_group, Subject.GROUP),
     "ListGroups": Operation(groups.list_groups, Subject.ACCOUNT),
@@ -77,8 +88,8 @@ IAM: Final[Mapping[str, Operation]] = {
     "UntagRole": Operation(roles.untag_role, Subject.ROLE),
     "ListRoleTags": Operation(roles.list_role_tags, Subject.ROLE),
     "ListInstanceProfilesForRole": Operation(roles.list_instance_profiles_for_role, Subject.ROLE),
-    "PutRolePermissionsBoundary": Operation(owned.put_boundary, Subject.ROLE),
-    "DeleteRolePermissionsBoundary": Operation(owned.delete_boundary, Subject.ROLE),
+    "PutRolePermissionsBoundary": Operation(identity_policies.put_boundary, Subject.ROLE),
+    "DeleteRolePermissionsBoundary": Operation(identity_policies.delete_boundary, Subject.ROLE),
     **_of_owner("Role", Subject.ROLE),
     "CreatePolicy": Operation(policies.create_policy, Subject.POLICY),
     "GetPolicy": Operation(policies.get_policy, Subject.POLICY),

@@ -13,14 +13,14 @@ import jwt
 
 from control.iam import sts
 from control.iam.call import Call, Result
-from control.iam.handover import Handover, check_source_identity, check_transitive
 from control.iam.providers import provider_arn
+from control.iam.session_tags import Handover, check_source_identity, check_transitive
 from control.models import IamRole, OpenIdProvider
 from dataplane.access.decide import decide_assumption
 from dataplane.access.policy.document import Question
-from dataplane.contracts import Principal
+from dataplane.contracts.identity import PrincipalKind
+from dataplane.contracts.values import Principal
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidToken
-from dataplane.identity import PrincipalKind
 
 ALGORITHMS = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512")
 TAGS_CLAIM = "https://aws.amazon.com/tags"

@@ -12,7 +12,7 @@ from dataplane.errors import InvalidArgument
 
 if TYPE_CHECKING:
     from control.models import App, EncryptionKey, Node, Store, Webhook
-    from control.services.accounts.allowances import Changes
+    from control.services.accounts.limits import Changes
 
 LIST_LIMIT = 1_000
 QUOTA_OPTIONS: Final = {
@@ -72,7 +72,7 @@ def add_node(parser: ArgumentParser) -> None:
 
 
 def node_of(options: Mapping[str, Any]) -> Node:
-    from control.services.topology.node_life import node_named
+    from control.services.topology.node_lifecycle import node_named
 
     return node_named(options["node"], region=options["region"])
 

@@ -6,9 +6,9 @@ from typing import Any
 
 from control.management.store_rows import database_row, lost_store_row
 from control.services.cluster_status import ClusterStatus, Healing, NodeStatus
-from control.services.repair.healing_pause import Pause
 from control.services.repair.redundancy import Redundancy
-from dataplane.contracts import RepairReason
+from control.services.repair.repair_pause import Pause
+from dataplane.contracts.values import RepairReason
 
 NODE_COLUMNS = ("name", "node_id", "region", "cell", "state", "member", "stores", "held_bytes", "free_bytes", "version")
 

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from control.models import Tenant
-    from dataplane.authz.evaluate import Answer
-    from dataplane.authz.questions import Question
+    from dataplane.relations.api_types import Question
+    from dataplane.relations.evaluate import Answer
 
 FORM = "TYPE:ID#RELATION@TYPE:ID, e.g. document:plan#reader@group:ops#member"
 
@@ -33,8 +33,8 @@ def add_context(parser: ArgumentParser) -> None:
 
 def question_of(text: str, context: Mapping[str, Any]) -> Question:
     """Parse a permission check written in relationship syntax. Raises `InvalidArgument` if it is malformed."""
-    from dataplane.authz.questions import Question
-    from dataplane.authz.relationship import parse_relationship
+    from dataplane.relations.api_types import Question
+    from dataplane.relations.relationship import parse_relationship
 
     asked = parse_relationship(text)
     return Question(asked.resource, asked.relation, asked.subject, context)

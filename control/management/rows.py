@@ -20,7 +20,7 @@ from control.models import (
     Webhook,
 )
 from control.services import audit
-from control.services.accounts.allowances import QUOTA_FIELDS, RATE_FIELDS
+from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS
 
 REGION_COLUMNS = ("name", "nodes", "stores", "buckets", "created_at")
 STORE_COLUMNS = (

@@ -11,7 +11,10 @@ from control.models.bucket import Bucket
 class BucketDocument(models.Model):
     bucket = models.ForeignKey(Bucket, on_delete=models.CASCADE, related_name="documents")
     kind = models.CharField(max_length=64)
-    """A `dataplane.contracts.DocumentKind` value. A newer release may have written a kind unknown to this one."""
+    """A `dataplane.contracts.values.DocumentKind` value.
+
+    A newer release may have written a kind unknown to this one.
+    """
     name = models.CharField(max_length=64, default="", blank=True)
     """The document's name if a bucket can have several of its kind (inventory, metrics), otherwise ""."""
     text = models.TextField()

@@ -6,7 +6,7 @@ from django.db import models
 from django.db.models.functions import Now
 
 from control.models.tenant import Tenant
-from dataplane.authz import ITSELF
+from dataplane.relations import ITSELF
 
 
 class RelationSchema(models.Model):

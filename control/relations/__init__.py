@@ -1,1 +1,1 @@
-"""Stores, reads and checks relationships in the global database. `dataplane/authz` evaluates permissions."""
+"""Stores, reads and checks relationships in the global database. `dataplane/relations` evaluates permissions."""

@@ -1,4 +1,4 @@
-"""Implements `dataplane.authz.port` with Django.
+"""Implements `dataplane.relations.port` with Django.
 
 Checks for S3 requests have their own threads, so they never wait behind long lookups.
 """
@@ -11,17 +11,17 @@ from typing import Final, TypeVar
 
 from django.db import transaction
 
+from control.directory.orm_threads import OrmThreads
 from control.models import Tenant
-from control.orm_threads import OrmThreads
-from control.relations import change_rows, checks, relationships, schemas
+from control.relations import change_log, checks, relationships, schemas
 from control.services.origin import Origin
-from dataplane.authz.changes import KEPT, Moment, RelationChange
-from dataplane.authz.evaluate import Answer
-from dataplane.authz.questions import Condition, Filter, FoundSubject, Question, Update
-from dataplane.authz.relationship import Relationship, Subject, Thing
-from dataplane.authz.tree import Tree
 from dataplane.errors import DomainError, NoSuchResource
 from dataplane.metadata.journal.change_order import ChangePlace, ChangesDropped, Look
+from dataplane.relations.api_types import Condition, Filter, FoundSubject, Question, Update
+from dataplane.relations.changes import KEPT, Moment, RelationChange
+from dataplane.relations.evaluate import Answer
+from dataplane.relations.relationship import Relationship, Subject, Thing
+from dataplane.relations.tree import Tree
 
 T = TypeVar("T")
 
@@ -95,10 +95,10 @@ class DjangoRelations:
         return await self._readers.submit(checks.expanded, tenant_id, thing, name)
 
     async def latest(self, tenant_id: int) -> Moment:
-        return await self._readers.submit(change_rows.latest, tenant_id)
+        return await self._readers.submit(change_log.latest, tenant_id)
 
     async def look(self) -> tuple[Look, str]:
-        return await self._readers.submit(change_rows.look)
+        return await self._readers.submit(change_log.look)
 
     async def changes(
         self, after: ChangePlace, last: int, bucket_ids: Sequence[int]
@@ -111,14 +111,14 @@ class DjangoRelations:
             raise ChangesDropped(kept_since)
         number = after.number
         while number < last:
-            found = await self._readers.submit(change_rows.following, bucket_ids, number, last)
-            number = last if len(found) < change_rows.AT_ONCE else found[-1].id
+            found = await self._readers.submit(change_log.following, bucket_ids, number, last)
+            number = last if len(found) < change_log.AT_ONCE else found[-1].id
             yield number, found
 
     async def _change(self, tenant_id: int, change: Callable[[Tenant], T]) -> tuple[T, Moment]:
         def run() -> tuple[T, Moment]:
             with transaction.atomic():
-                return change(_tenant(tenant_id)), change_rows.latest(tenant_id)
+                return change(_tenant(tenant_id)), change_log.latest(tenant_id)
 
         return await self._writers.submit(run)
 

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from importlib.util import find_spec
 
-from dataplane.authz.relationship import Relationship
-from dataplane.authz.schema import Schema
 from dataplane.errors import InvalidArgument
+from dataplane.relations.relationship import Relationship
+from dataplane.relations.schema import Schema
 
 
 def check_caveats(schema: Schema) -> None:
     """Raise `InvalidArgument` if a caveat of the schema could not be evaluated."""
     for caveat in schema.caveats.values():
         _require_interpreter(caveat.name)
-        from dataplane.authz.caveats import check_caveat  # noqa: PLC0415
+        from dataplane.relations.caveats import check_caveat  # noqa: PLC0415
 
         check_caveat(caveat)
 
@@ -22,7 +22,7 @@ def check_caveat_values(schema: Schema, relationship: Relationship) -> None:
     """Raise `InvalidArgument` if a value stored with the relationship does not have its parameter's type."""
     if relationship.caveat and relationship.context:
         _require_interpreter(relationship.caveat)
-        from dataplane.authz.caveats import converted  # noqa: PLC0415
+        from dataplane.relations.caveats import converted  # noqa: PLC0415
 
         converted(schema.caveats[relationship.caveat], relationship.context)
 

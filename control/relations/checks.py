@@ -10,17 +10,17 @@ from typing import Any, Final, TypeAlias
 from django.db import connection, transaction
 
 from control.relations import schemas
+from control.relations.bucket_relations import inherited_from
 from control.relations.fact_rows import load_facts
-from control.relations.governed_buckets import inherited_from
-from control.relations.reach_rows import objects_above, relationships_below
-from dataplane.authz import ITSELF
-from dataplane.authz.evaluate import MAX_DEPTH, NO, Answer, Check, Conditions, Facts, any_of
-from dataplane.authz.members import Search
-from dataplane.authz.questions import FoundSubject, NotDefined, Question
-from dataplane.authz.relationship import EVERYONE, Relationship, Subject, Thing
-from dataplane.authz.schema import Schema
-from dataplane.authz.tree import Branch, Operation, Tree, expand
+from control.relations.reachability import objects_above, relationships_below
 from dataplane.errors import DomainError, InvalidArgument, OperationAborted, OverLimit
+from dataplane.relations import ITSELF
+from dataplane.relations.api_types import FoundSubject, NotDefined, Question
+from dataplane.relations.evaluate import MAX_DEPTH, NO, Answer, Check, Conditions, Facts, any_of
+from dataplane.relations.relationship import EVERYONE, Relationship, Subject, Thing
+from dataplane.relations.schema import Schema
+from dataplane.relations.subject_lookup import Search
+from dataplane.relations.tree import Branch, Operation, Tree, expand
 
 AT_ONCE: Final = 200
 """The number of objects checked in one batch."""
@@ -265,7 +265,7 @@ def _require(schema: Schema, type_name: str, name: str) -> None:
 
 def _conditions(schema: Schema, context: Mapping[str, Any]) -> Conditions:
     def met(relationship: Relationship) -> Answer:
-        from dataplane.authz.caveats import is_met  # noqa: PLC0415 - an extra brings what it needs
+        from dataplane.relations.caveats import is_met  # noqa: PLC0415 - an extra brings what it needs
 
         return is_met(schema.caveats[relationship.caveat], relationship.context, context)
 

@@ -14,9 +14,9 @@ from typing import Any, Final
 
 from django.db import connection
 
-from dataplane.authz.relationship import Relationship, Subject, Thing
-from dataplane.authz.schema import Schema
 from dataplane.errors import OverLimit
+from dataplane.relations.relationship import Relationship, Subject, Thing
+from dataplane.relations.schema import Schema
 
 MAX_FACTS: Final = 20_000
 """The maximum number of relationships loaded for one check. A user in 10,000 groups needs 10,000."""

@@ -8,11 +8,11 @@ from typing import Any, Final
 
 from django.db import connection
 
-from control.relations.change_rows import TABLE as CHANGES
+from control.relations.change_log import TABLE as CHANGES
 from control.relations.fact_rows import ALIVE, COLUMNS, relationship_of
-from dataplane.authz import ITSELF
-from dataplane.authz.questions import MAX_UPDATES, Filter
-from dataplane.authz.relationship import Relationship, parse_relationship
+from dataplane.relations import ITSELF
+from dataplane.relations.api_types import MAX_UPDATES, Filter
+from dataplane.relations.relationship import Relationship, parse_relationship
 
 _KEY: Final = "object_type, object_id, relation, subject_type, subject_id, subject_relation"
 _GIVEN = """

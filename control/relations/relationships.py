@@ -8,20 +8,20 @@ from typing import Final
 from django.db import transaction
 
 from control.models import Tenant
-from control.relations import change_rows, relation_rows, schemas
+from control.relations import change_log, relation_rows, schemas
 from control.relations.caveat_checks import check_caveat_values
 from control.services import audit
 from control.services.origin import Origin
-from dataplane.authz.questions import (
+from dataplane.errors import InvalidArgument, OverLimit, PreconditionFailed, RelationshipExists
+from dataplane.relations.api_types import (
     MAX_UPDATES,
     Change,
     Condition,
     Filter,
     Update,
 )
-from dataplane.authz.relationship import Relationship, check_names
-from dataplane.authz.schema_rules import check_fits
-from dataplane.errors import InvalidArgument, OverLimit, PreconditionFailed, RelationshipExists
+from dataplane.relations.relationship import Relationship, check_names
+from dataplane.relations.schema_validation import check_fits
 
 MANY: Final = 500
 """The number of updates at which a call is treated as part of a bulk load."""
@@ -70,7 +70,7 @@ def write(tenant: Tenant, updates: Sequence[Update], conditions: Sequence[Condit
                 "updates": [f"{update.change.value} {update.relationship}" for update in updates[:AUDITED]],
             },
         )
-        change_rows.record(tenant.pk, changed)
+        change_log.record(tenant.pk, changed)
 
 
 def delete(

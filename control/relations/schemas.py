@@ -11,16 +11,16 @@ from django.db.models import QuerySet
 from django.db.models.functions import Now
 
 from control.models import Relation, RelationSchema, Tenant
-from control.relations import change_rows
+from control.relations import change_log
 from control.relations.caveat_checks import check_caveats
 from control.services import audit
 from control.services.origin import Origin
-from dataplane.authz.questions import SchemaInUse
-from dataplane.authz.relationship import EVERYONE
-from dataplane.authz.schema import EMPTY, AllowedSubject, Schema
-from dataplane.authz.schema_rules import check_schema
-from dataplane.authz.schema_text import parse_schema
 from dataplane.errors import NoSuchResource
+from dataplane.relations.api_types import SchemaInUse
+from dataplane.relations.relationship import EVERYONE
+from dataplane.relations.schema import EMPTY, AllowedSubject, Schema
+from dataplane.relations.schema_parser import parse_schema
+from dataplane.relations.schema_validation import check_schema
 
 KEPT: Final = 1_000
 """The maximum number of parsed schemas cached per process."""
@@ -90,7 +90,7 @@ def write(tenant: Tenant, text: str, *, origin: Origin) -> Schema:
             before={"definitions": sorted(before.definitions)},
             after={"definitions": sorted(schema.definitions)},
         )
-        change_rows.record(tenant.pk, of_schema=True)
+        change_log.record(tenant.pk, of_schema=True)
     _known.pop(tenant.pk, None)
     return schema
 

@@ -12,17 +12,17 @@ from datetime import datetime
 from control.deployment import installed
 from control.embedded_database import EmbeddedDatabase
 from control.models import Node, NodeState, Store
-from control.services.repair import healing_tally, repair_status
-from control.services.repair.healing_pause import Pause
-from control.services.repair.healing_tally import Tally
+from control.services.repair import repair_status, repair_totals
 from control.services.repair.redundancy import Redundancy, redundancy
+from control.services.repair.repair_pause import Pause
 from control.services.repair.repair_status import RepairStatus, StoreStatus
-from control.services.topology import held_shards
-from control.services.topology.held_shards import Count
-from control.services.topology.room import Room, room_of
-from dataplane.contracts import RepairReason, StoreState
-from dataplane.metadata.redundancy import held_shards as counting
-from dataplane.metadata.redundancy.held_shards import Amount
+from control.services.repair.repair_totals import Tally
+from control.services.topology import shard_counts
+from control.services.topology.capacity import Room, room_of
+from control.services.topology.shard_counts import Count
+from dataplane.contracts.values import RepairReason, StoreState
+from dataplane.metadata.redundancy import shard_counts as counting
+from dataplane.metadata.redundancy.shard_counts import Amount
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +137,7 @@ def nodes(region: str | None = None) -> list[NodeStatus]:
     rows = Node.objects.select_related("region", "cell").order_by("region__name", "hostname", "node_id")
     if region is not None:
         rows = rows.filter(region__name=region)
-    view, count = installed().members(), held_shards.last()
+    view, count = installed().members(), shard_counts.last()
     states = None
     if view is not None:
         states = {member.node_id: member.state for member in view.members} | dict.fromkeys(view.apart, "apart")
@@ -166,7 +166,7 @@ def status() -> ClusterStatus:
     repair = repair_status.status(region)
     found = [node for node in nodes(region) if node.state != "removed" or node.member in ("alive", "suspect")]
     taking = [store for node in found for store in node.stores if store.state == StoreState.ACTIVE]
-    lost, count = [store.number for store in repair.away], held_shards.last()
+    lost, count = [store.number for store in repair.away], shard_counts.last()
     healing = _healing(repair, count, lost)
     return ClusterStatus(found, room_of(taking), healing, repair, redundancy(lost, count), installed().database())
 
@@ -182,7 +182,7 @@ def _healing(repair: RepairStatus, count: Count | None, lost: Sequence[int]) -> 
         lost=on_lost,
         leaving=on_leaving,
         rebalancing=moving,
-        done=healing_tally.last(),
+        done=repair_totals.last(),
         left_seconds=_left_seconds(
             (_short(waiting) + on_lost + on_leaving).shards, repair.repairs_per_second, rebalance_seconds
         ),

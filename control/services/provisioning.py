@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from django.db import connection, transaction
 
 from control.models import AdminUser, Role, Tenant
-from control.services.accounts import admin_users, apps, policies, tenants
+from control.services.accounts import admin_users, apps, grants, tenants
 from control.services.accounts.credentials import new_access_key, new_secret_key
 from control.services.origin import Origin
 from control.services.topology import regions
@@ -77,7 +77,7 @@ def provision_defaults(
                 access_key=given.client_id,
                 secret_key=given.client_secret,
             )
-            policies.grant(issued.credential.app, action="*", resource="*", origin=origin)
+            grants.grant(issued.credential.app, action="*", resource="*", origin=origin)
         makes_user = not AdminUser.objects.exists()
         if makes_user:
             admin_users.create(

@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import Final
 
 from control.statistics.history import Span
-from control.statistics.texts import count_text, seconds_text, short_count, short_size, size_text
+from control.statistics.number_format import count_text, seconds_text, short_count, short_size, size_text
 
 Values = Sequence[float | None]
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 from control.deployment import installed
 from dataplane.metadata.models import StatisticsRow
 from dataplane.metadata.statistics.statistics_rows import DAY_MINUTES, HOURS_MINUTES, MINUTES, beginning
-from dataplane.traffic import percentile
+from dataplane.telemetry.traffic import percentile
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +84,7 @@ class History:
 
 
 def history_of(subject: str, span: Span, now: datetime | None = None) -> History:
-    """Return the history of a subject, named as in `dataplane.traffic`.
+    """Return the history of a subject, named as in `dataplane.telemetry.traffic`.
 
     Raises django.db.Error if the regional database is unavailable.
     """

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from django.db.models import Q, QuerySet
 
-from control.services.topology.node_life import node_named
+from control.services.topology.node_lifecycle import node_named
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.models.trace import LogLineRow
 

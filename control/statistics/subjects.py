@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from control.services.lookup import bucket_named, tenant_named
-from control.services.topology.node_life import node_named
+from control.services.topology.node_lifecycle import node_named
 from control.statistics.history import SPANS, Point, history_of
 from dataplane.errors import InvalidArgument
-from dataplane.traffic import REGION, bucket_subject, node_subject, tenant_subject
+from dataplane.telemetry.traffic import REGION, bucket_subject, node_subject, tenant_subject
 
 COLUMNS = (
     "starts", "requests", "client_errors", "server_errors", "p50_seconds", "p99_seconds", "received_bytes",

@@ -10,11 +10,11 @@ from typing import Any, Final
 
 from django.db import transaction
 
-from control.services.announcements import Changed, announce
+from control.services.invalidations import Changed, announce
 from dataplane.errors import InvalidArgument, QuotaExceeded
 from dataplane.metadata.models import TracedRow, TraceWatcherRow
 from dataplane.metadata.models.fields import ClockTimestamp
-from dataplane.usage.trace import Wanted
+from dataplane.telemetry.live_trace import Wanted
 
 WATCHED_FOR: Final = timedelta(seconds=15)
 """The time after its last poll at which a watcher expires."""

@@ -28,8 +28,8 @@ from dataplane.access.policy.conditions import Effect
 from dataplane.access.policy.document import Policy, Question
 from dataplane.access.policy.patterns import Values
 from dataplane.access.rules import BucketRules
-from dataplane.contracts import BucketRecord, Principal
-from dataplane.identity import PrincipalKind, Standing
+from dataplane.contracts.identity import PrincipalKind, Standing
+from dataplane.contracts.values import BucketRecord, Principal
 
 
 class Reason(enum.Enum):

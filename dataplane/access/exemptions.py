@@ -84,13 +84,13 @@ EXEMPTIONS: Final = (
         (*_PRINCIPAL, Rule.ACCESS_LOG),
         "As on AWS, the rules belong to the bucket and no policy stops them. Putting them needs `bucket:write` and is "
         "audited. Watches and notifications report what they delete.",
-        ("anvil_site.node.lifecycle", "dataplane.jobs.cleanup.lifecycle"),
+        ("anvil_site.node.features.lifecycle", "dataplane.jobs.cleanup.lifecycle"),
     ),
     Exemption(
         Work.ABANDONED_UPLOADS,
         (*_PRINCIPAL, Rule.ACCESS_LOG),
         "The operator orders it with `ABANDONED_UPLOAD_SECONDS`. It removes only parts that never became an object.",
-        ("anvil_site.node.steward", "dataplane.jobs.cleanup.abandoned_uploads", "dataplane.jobs.steward_jobs"),
+        ("anvil_site.roles.steward", "dataplane.jobs.cleanup.abandoned_uploads", "dataplane.jobs.steward_jobs"),
     ),
     Exemption(
         Work.NOTIFICATIONS,

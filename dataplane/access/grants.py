@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataplane.access.actions import ACTIONS, EVERYTHING, FAMILIES
-from dataplane.contracts import Grant
+from dataplane.contracts.values import Grant
 
 
 def covers_action(pattern: str, action: str) -> bool:

@@ -11,7 +11,7 @@ from dataplane.access.grants import covers_action, reaches_below
 from dataplane.access.policy.document import Question
 from dataplane.access.policy.scope import KeyScope, keys_below, scope_of_policy
 from dataplane.access.rules import BucketRules
-from dataplane.contracts import BucketRecord, Principal
+from dataplane.contracts.values import BucketRecord, Principal
 from dataplane.metadata.listings.key_ranges import ALL_KEYS, NO_KEYS, KeyRange, Ranges, united, without
 
 

@@ -14,8 +14,8 @@ from typing import Any, Final
 from dataplane.access.actions import EVERYTHING
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.access.sessions import within_session
-from dataplane.contracts import BucketRecord, Grant, Principal
-from dataplane.identity import PrincipalKind, Session
+from dataplane.contracts.identity import PrincipalKind, Session
+from dataplane.contracts.values import BucketRecord, Grant, Principal
 
 FORMAT: Final = 1
 

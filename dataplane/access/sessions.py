@@ -14,10 +14,10 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from dataplane.access.policy.identity import IdentityPolicies, read_stored, united
-from dataplane.contracts import Credential, Principal
+from dataplane.contracts.identity import PrincipalKind, Session
+from dataplane.contracts.values import Credential, Principal
 from dataplane.crypto.keys import BrokenSeal, KeyRing
 from dataplane.errors import EncryptionKeyMissing, InvalidToken, QuotaExceeded
-from dataplane.identity import PrincipalKind, Session
 
 MAX_TOKEN_CHARACTERS: Final = 6 * 1024
 """The maximum length of a token, which must fit within the size limit for request headers."""

@@ -14,8 +14,8 @@ from dataplane.access import actions
 from dataplane.access.grants import covers_action, matches, reaches_below
 from dataplane.access.policy.document import Question
 from dataplane.access.policy.scope import KeyScope
-from dataplane.contracts import Grant, Principal
-from dataplane.identity import Entitlements, Standing
+from dataplane.contracts.identity import Entitlements, Standing
+from dataplane.contracts.values import Grant, Principal
 from dataplane.metadata.listings.key_ranges import ALL_KEYS, NO_KEYS, Ranges, without
 
 _LIST_BUCKET: Final = "s3:ListBucket"

@@ -16,7 +16,7 @@ import os
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from dataplane.contracts import Encryption, InlineBody
+from dataplane.contracts.values import Encryption, InlineBody
 from dataplane.crypto.keys import KEY_BYTES, NONCE_BYTES, TAG_BYTES, BrokenSeal, KeyRing
 from dataplane.crypto.object_keys import ObjectKeyRing
 

@@ -5,7 +5,7 @@ encrypts, and any known key can decrypt.
 
 Separate subkeys for secrets and data keys are derived with HKDF-SHA256, so that one cannot be mistaken for the other.
 Both use AES-256-GCM with a random 96-bit nonce, which limits a ring key to 2**32 encryptions.
-`dataplane/jobs/key_uses.py` counts them.
+`dataplane/jobs/key_usage.py` counts them.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from dataplane.contracts import Encryption
+from dataplane.contracts.values import Encryption
 from dataplane.errors import EncryptionKeyMissing
 
 KEY_BYTES = 32

@@ -29,9 +29,9 @@ from cryptography.hazmat.primitives.ciphers.modes import CTR
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from dataplane.contracts import SEALED_VALUE, Checksum, Encryption
+from dataplane.contracts.seals import ObjectSeal, SealKind
+from dataplane.contracts.values import SEALED_VALUE, Checksum, Encryption
 from dataplane.crypto.keys import KEY_BYTES, BrokenSeal, KeyRing
-from dataplane.seals import ObjectSeal, SealKind
 
 _BODY_PURPOSE = b"anvil/v1/object-body"
 _ETAG_PURPOSE = b"anvil/v1/object-etag"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from dataplane.contracts import Profile
+from dataplane.contracts.values import Profile
 
 LADDER: tuple[tuple[int, Profile], ...] = (
     (12, Profile(8, 4)),

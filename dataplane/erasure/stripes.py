@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from dataplane.contracts import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, Profile
 
 SHARD_HEADER_BYTES = 64
 FRAME_HEAD_BYTES = 20

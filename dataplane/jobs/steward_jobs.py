@@ -7,22 +7,22 @@ from functools import partial
 from pathlib import Path
 
 from dataplane.jobs.cleanup.abandoned_uploads import AbandonedUploads
+from dataplane.jobs.cleanup.completed_uploads import ForgetUploads
 from dataplane.jobs.cleanup.delete_bucket import DeleteBucket
 from dataplane.jobs.cleanup.delete_object import GRACE_SECONDS, DeleteObject, IsHeld
 from dataplane.jobs.cleanup.expire_spool import ExpireSpool
-from dataplane.jobs.cleanup.forget_uploads import ForgetUploads
-from dataplane.jobs.leased import LeaseKeeper
-from dataplane.jobs.measure_stores import MeasureStores
 from dataplane.jobs.redundancy.repair_blob import RepairBlob
-from dataplane.jobs.vector_upkeep import VectorJob
+from dataplane.jobs.store_metrics import MeasureStores
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.journal.horizon import HOLDER
 from dataplane.metadata.journal.journal import Journal
-from dataplane.metadata.journal.open_writers import OpenWriters
+from dataplane.metadata.journal.open_transactions import OpenWriters
 from dataplane.metadata.journal.usage_rows import UsageRows
-from dataplane.metadata.uploads.upload_upkeep import UploadUpkeep
-from dataplane.metadata.vectors.upkeep import VectorUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
 from dataplane.objects.metadata_port import ReleasedBlobs
+from dataplane.search.vectors.upkeep import VectorUpkeep
+from dataplane.search.vectors.upkeep_job import VectorJob
+from dataplane.tasks.leased import LeaseKeeper
 from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob, Registry, TaskKind
 from dataplane.transport.base import ShardTransport
 from dataplane.transport.local import LocalTransport

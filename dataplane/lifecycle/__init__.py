@@ -1,1 +1,1 @@
-"""The evaluation and storage format of bucket lifecycle and replication rules."""
+"""The evaluation and storage format of bucket lifecycle rules."""

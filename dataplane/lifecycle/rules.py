@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from operator import itemgetter
 
-from dataplane.contracts import ARCHIVES, STORAGE_CLASSES
+from dataplane.contracts.values import ARCHIVES, STORAGE_CLASSES
 
 DAY_SECONDS = 86400.0
 NEVER = datetime.max.replace(tzinfo=UTC)

@@ -17,8 +17,9 @@ from uuid import UUID
 
 from prometheus_client import Histogram
 
-from dataplane import metrics
-from dataplane.contracts import (
+from dataplane.contracts.guards import FormerPut, PutToken
+from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, VersionPage
+from dataplane.contracts.values import (
     NO_CONDITIONS,
     BlobRecord,
     BucketRecord,
@@ -40,7 +41,6 @@ from dataplane.contracts import (
     WriteConditions,
 )
 from dataplane.errors import DomainError, InvalidKey, OperationAborted, Overloaded
-from dataplane.guards import FormerPut, PutToken
 from dataplane.metadata.buckets import bucket_rows
 from dataplane.metadata.database.batcher import DEFAULT_LIMITS, Batcher, BatchLimits
 from dataplane.metadata.database.pool import Connection, MetadataPool
@@ -49,7 +49,8 @@ from dataplane.metadata.journal.restored_journal import RestoredJournal
 from dataplane.metadata.listings import listing, version_listing
 from dataplane.metadata.uploads import multipart, upload_listing
 from dataplane.metadata.versions import (
-    access_lists,
+    acls,
+    blob_refs,
     commit,
     guards,
     lookup,
@@ -57,7 +58,6 @@ from dataplane.metadata.versions import (
     put_batch,
     put_batch_versioned,
     range_lookup,
-    release,
     removal,
     renaming,
     restore,
@@ -65,8 +65,8 @@ from dataplane.metadata.versions import (
 )
 from dataplane.metadata.versions.batch_items import Refusal, identity, weight_bytes
 from dataplane.metadata.versions.lookup import Lookup
-from dataplane.pages import ObjectPage, PartPage, UploadPage, VersionPage
 from dataplane.ports import Portion
+from dataplane.telemetry import metrics
 
 Result = TypeVar("Result")
 
@@ -312,7 +312,7 @@ class MetadataStore:
         Raises NoSuchBucket, or OperationAborted if the version was overwritten or deleted after it was looked up.
         """
         await self._transaction(
-            lambda connection: access_lists.put_acl(connection, bucket, version, acl),
+            lambda connection: acls.put_acl(connection, bucket, version, acl),
             what=f"the key {version.key!r}",
         )
 
@@ -463,15 +463,15 @@ class MetadataStore:
 
     async def postpone_removal(self, shards_ids: Collection[UUID]) -> None:
         """Restart the deletion grace period of the unreferenced shards with the given ids."""
-        await release.postpone_removal(self._pool, shards_ids)
+        await blob_refs.postpone_removal(self._pool, shards_ids)
 
     async def released_blob(self, blob_id: UUID) -> BlobRecord | None:
         """Return an unreferenced blob, or None if it is still referenced or its row is gone."""
-        return await release.released_blob(self._pool, blob_id)
+        return await blob_refs.released_blob(self._pool, blob_id)
 
     async def forget_blob(self, blob_id: UUID) -> None:
         """Delete the row of an unreferenced blob. This is idempotent."""
-        await release.forget_blob(self._pool, blob_id)
+        await blob_refs.forget_blob(self._pool, blob_id)
 
     async def _transaction(
         self,

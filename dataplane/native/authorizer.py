@@ -13,7 +13,9 @@ from types import MappingProxyType
 from typing import NamedTuple, Protocol
 
 from dataplane.access.policy.patterns import Values
-from dataplane.contracts import (
+from dataplane.contracts.pages import ObjectPage
+from dataplane.contracts.seals import ObjectSeal
+from dataplane.contracts.values import (
     BucketRecord,
     Deleted,
     DeleteItem,
@@ -23,12 +25,10 @@ from dataplane.contracts import (
     UploadRecord,
 )
 from dataplane.errors import DomainError
-from dataplane.pages import ObjectPage
 from dataplane.personaldb.shared_group import SharedGroup
 from dataplane.ports import ObjectLister, Slice
-from dataplane.seals import ObjectSeal
 from dataplane.search.query import Query
-from dataplane.search.searches import Page, Searches
+from dataplane.search.service import Page, Searches
 
 
 class Caller(NamedTuple):

@@ -12,14 +12,14 @@ from authzed.api.v1 import permission_service_pb2 as messages
 from google.protobuf.json_format import MessageToDict, ParseDict
 from google.protobuf.struct_pb2 import Struct
 
-from dataplane.authz import ITSELF
-from dataplane.authz.changes import SnapshotNotKept
-from dataplane.authz.evaluate import Answer
-from dataplane.authz.questions import Change, Condition, Filter, Question, Update
-from dataplane.authz.relationship import Relationship, Subject, Thing, check_id, check_type, parse_relationship
-from dataplane.authz.tree import Branch, Leaf, Operation, Tree
 from dataplane.errors import InvalidArgument
-from dataplane.indexes.filters import is_storable
+from dataplane.relations import ITSELF
+from dataplane.relations.api_types import Change, Condition, Filter, Question, Update
+from dataplane.relations.changes import SnapshotNotKept
+from dataplane.relations.evaluate import Answer
+from dataplane.relations.relationship import Relationship, Subject, Thing, check_id, check_type, parse_relationship
+from dataplane.relations.tree import Branch, Leaf, Operation, Tree
+from dataplane.search.model.filters import is_storable
 
 _CHANGES = {
     core.RelationshipUpdate.OPERATION_CREATE: Change.CREATE,

@@ -11,10 +11,10 @@ from collections.abc import AsyncIterator, Awaitable, Sequence
 from typing import Any, Final, Protocol
 
 from dataplane.checksums import Md5Digest, RunningDigest, new_digest
-from dataplane.contracts import Checksum, ChecksumAlgorithm
+from dataplane.contracts.values import Checksum, ChecksumAlgorithm
 from dataplane.errors import BadDigest, EntityTooLarge, IncompleteBody, InvalidArgument
-from dataplane.native.long_message import parts_of
 from dataplane.native.object_messages import MAX_PIECE_BYTES
+from dataplane.native.zero_copy import parts_of
 from dataplane.objects.settings import MAX_PART_BYTES
 from dataplane.ports import Digest
 

@@ -15,9 +15,9 @@ from datetime import UTC, datetime
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from dataplane.contracts import NO_CONDITIONS, NULL_VERSION, ObjectVersion, WriteConditions
+from dataplane.contracts.guards import Fence, FormerPut, Guards, PutToken
+from dataplane.contracts.values import NO_CONDITIONS, NULL_VERSION, ObjectVersion, WriteConditions
 from dataplane.errors import DomainError, InvalidArgument, InvalidContinuationToken, InvalidKey, InvalidRange
-from dataplane.guards import Fence, FormerPut, Guards, PutToken
 from dataplane.native.v1 import objects_pb2 as messages
 from dataplane.objects.results import PutResult
 from dataplane.ports import FAR, Slice

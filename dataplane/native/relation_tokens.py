@@ -13,10 +13,10 @@ from typing import Final
 
 from authzed.api.v1.core_pb2 import ZedToken
 
-from dataplane.authz.changes import Moment
-from dataplane.authz.port import Relations
-from dataplane.clock import SYSTEM_CLOCK, Clock
 from dataplane.errors import InvalidArgument
+from dataplane.relations.changes import Moment
+from dataplane.relations.port import Relations
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 
 LATELY_SECONDS: Final = 5.0
 """The maximum age of the token in a check response, as in SpiceDB. A watch from it may repeat some changes."""

@@ -8,10 +8,8 @@ from importlib.util import find_spec
 
 import grpc.aio
 
-from dataplane.authz.port import Relations
-from dataplane.clock import Clock
+from dataplane.native.authentication import Callers
 from dataplane.native.authorizer import Authorizer
-from dataplane.native.callers import Callers
 from dataplane.native.servicers.auth import AuthServicer
 from dataplane.native.servicers.buckets import BucketServicer
 from dataplane.native.servicers.leases import Leases, LeaseServicer
@@ -37,6 +35,8 @@ from dataplane.native.v1 import (
 )
 from dataplane.objects.store import ObjectStore
 from dataplane.ports import Directory
+from dataplane.relations.port import Relations
+from dataplane.runtime.clock import Clock
 from dataplane.watch.watches import Watches
 
 

@@ -11,9 +11,9 @@ from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Final
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.pages import ListedObject
+from dataplane.contracts.values import BucketRecord
 from dataplane.errors import InvalidKey, QuotaExceeded
-from dataplane.pages import ListedObject
 from dataplane.ports import ObjectLister
 
 MAX_STREAM_BYTES: Final = 1 << 30

@@ -1,1 +1,1 @@
-"""Provides the outgoing HTTP connections of a node."""
+"""Outgoing HTTP requests and name resolution."""

@@ -1,1 +1,1 @@
-"""The subscriptions and message formats of bucket event notifications."""
+"""Bucket event notifications: subscriptions, message formats, and delivery to webhooks."""

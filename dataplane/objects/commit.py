@@ -12,10 +12,10 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
-from dataplane import metrics
 from dataplane.errors import DomainError, MetadataUnavailable
-from dataplane.failpoints import hit
 from dataplane.objects.ingest import StoredBody
+from dataplane.runtime.failpoints import hit
+from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 

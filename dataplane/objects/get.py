@@ -7,16 +7,16 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from dataclasses import dataclass
 
-from dataplane import metrics
-from dataplane.contracts import BlobRecord, BucketRecord, ObjectVersion, Versioning
+from dataplane.contracts.values import BlobRecord, BucketRecord, ObjectVersion, Versioning
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import BrokenSeal
 from dataplane.errors import InvalidArgument, MarkerNotAllowed, NoSuchKey, NoSuchVersion, ObjectDamaged
 from dataplane.objects.long_reads import LongReads
 from dataplane.objects.metadata_port import Metadata
-from dataplane.objects.sealed import key_of
+from dataplane.objects.sse import key_of
 from dataplane.ports import Portion
 from dataplane.shards.reader import ShardReader
+from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 

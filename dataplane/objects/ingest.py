@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass
 
-from dataplane.contracts import BlobRecord, Checksum, InlineBody, Profile
+from dataplane.contracts.values import BlobRecord, Checksum, InlineBody, Profile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectKey
 from dataplane.objects.digests import ContentHash, DigestFeed

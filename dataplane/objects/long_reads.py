@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Collection
 from uuid import UUID
 
-from dataplane.contracts import ObjectVersion
+from dataplane.contracts.values import ObjectVersion
 
 LOOKS_IN_A_GRACE = 4
 """The number of checks per grace period. A read is protected from its second check, within half the period."""

@@ -11,7 +11,9 @@ from datetime import datetime
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts import (
+from dataplane.contracts.guards import FormerPut, PutToken
+from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, VersionPage
+from dataplane.contracts.values import (
     NO_CONDITIONS,
     BlobRecord,
     BucketRecord,
@@ -33,8 +35,6 @@ from dataplane.contracts import (
     WriteConditions,
 )
 from dataplane.errors import DomainError
-from dataplane.guards import FormerPut, PutToken
-from dataplane.pages import ObjectPage, PartPage, UploadPage, VersionPage
 from dataplane.ports import Portion
 
 

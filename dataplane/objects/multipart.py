@@ -7,7 +7,9 @@ import itertools
 from collections.abc import Sequence
 from dataclasses import replace
 
-from dataplane.contracts import (
+from dataplane.contracts.guards import import_of, original_of
+from dataplane.contracts.seals import ObjectSeal
+from dataplane.contracts.values import (
     NULL_VERSION,
     BlobRecord,
     BucketRecord,
@@ -31,7 +33,6 @@ from dataplane.errors import (
     InvalidPartOrder,
     NoSuchUpload,
 )
-from dataplane.guards import import_of, original_of
 from dataplane.objects.checksums import can_be, default_type, of_parts
 from dataplane.objects.commit import Committer
 from dataplane.objects.get import extents
@@ -39,10 +40,9 @@ from dataplane.objects.ingest import Ingest
 from dataplane.objects.metadata_port import Metadata
 from dataplane.objects.reread import Reread
 from dataplane.objects.results import PutResult
-from dataplane.objects.sealed import is_stored_plainly, key_of, shown
 from dataplane.objects.settings import ObjectSettings
+from dataplane.objects.sse import is_stored_plainly, key_of, shown
 from dataplane.ports import Body
-from dataplane.seals import ObjectSeal
 
 _LIST_PAGE = 1000
 _NOTHING = ObjectAttributes()

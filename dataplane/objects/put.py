@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from dataplane.contracts import (
+from dataplane.contracts.values import (
     BucketRecord,
     Checksum,
     ChecksumAlgorithm,
@@ -20,8 +20,8 @@ from dataplane.objects.ingest import Ingest
 from dataplane.objects.metadata_port import Metadata
 from dataplane.objects.reread import Reread
 from dataplane.objects.results import PutResult
-from dataplane.objects.sealed import hidden, is_stored_plainly, key_of, shares_bytes
 from dataplane.objects.settings import ObjectSettings
+from dataplane.objects.sse import hidden, is_stored_plainly, key_of, shares_bytes
 from dataplane.ports import Body
 
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator
 
-from dataplane.contracts import BucketRecord, BucketState, ObjectVersion
+from dataplane.contracts.pages import ObjectPage, VersionPage
+from dataplane.contracts.values import BucketRecord, BucketState, ObjectVersion
 from dataplane.errors import NoSuchBucket
 from dataplane.objects.get import Reading
 from dataplane.objects.metadata_port import Metadata
-from dataplane.pages import ObjectPage, VersionPage
 from dataplane.ports import Portion
 
 

@@ -7,7 +7,7 @@ from concurrent.futures import Executor
 from contextlib import aclosing
 
 from dataplane.checksums import Md5Digest, new_digest
-from dataplane.contracts import Checksum, ChecksumAlgorithm, ObjectVersion
+from dataplane.contracts.values import Checksum, ChecksumAlgorithm, ObjectVersion
 from dataplane.objects.checksums import result_of
 from dataplane.objects.digests import DigestFeed
 from dataplane.objects.get import Reading

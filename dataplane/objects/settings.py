@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from dataplane.contracts import BucketRecord, Profile
+from dataplane.contracts.values import BucketRecord, Profile
 
 MAX_PARTS: Final = 10_000
 MAX_PART_BYTES: Final = 5 << 30

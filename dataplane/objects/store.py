@@ -10,7 +10,10 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
-from dataplane.contracts import (
+from dataplane.contracts.guards import FormerPut, PutToken
+from dataplane.contracts.pages import PartPage, UploadPage
+from dataplane.contracts.seals import ObjectSeal
+from dataplane.contracts.values import (
     NO_CONDITIONS,
     BucketRecord,
     Checksum,
@@ -32,7 +35,6 @@ from dataplane.contracts import (
 )
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import DomainError
-from dataplane.guards import FormerPut, PutToken
 from dataplane.objects.commit import Committer
 from dataplane.objects.get import Reading
 from dataplane.objects.ingest import Ingest
@@ -42,11 +44,9 @@ from dataplane.objects.put import Putting
 from dataplane.objects.reader import ObjectReader
 from dataplane.objects.reread import Reread
 from dataplane.objects.results import PutResult
-from dataplane.objects.sealed import Seals, shown
 from dataplane.objects.settings import ObjectSettings
-from dataplane.pages import PartPage, UploadPage
+from dataplane.objects.sse import Seals, shown
 from dataplane.ports import Body
-from dataplane.seals import ObjectSeal
 from dataplane.shards.reader import ShardReader
 from dataplane.shards.writer import ShardWriter
 from dataplane.usage.quotas import FREE, QuotaKeeper, Room

@@ -23,9 +23,9 @@ from anvil.personaldb.format.schema import (
     tables_of,
 )
 from anvil.personaldb.format.values import RawText, row_with_key, rows_of
-from dataplane.forks.answers import serve
-from dataplane.forks.forking import fork_for_each
-from dataplane.personaldb.trials import check_migration, check_snapshot, check_snapshot_file, created
+from dataplane.personaldb.validation import check_migration, check_snapshot, check_snapshot_file, created
+from dataplane.runtime.sandbox.fork_loop import fork_for_each
+from dataplane.runtime.sandbox.task_protocol import serve
 
 Parts = list[tuple[str, int, str]]
 """The kind, size and hash of the payloads that follow each other in a task's data."""

@@ -17,15 +17,15 @@ from anvil.personaldb.format.entries import GENESIS, ROWS, TRIAL, Kind, Statemen
 from anvil.personaldb.format.row_names import MAX_NAME_BYTES, MAX_ROWS
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, PreconditionFailed
-from dataplane.forks.answers import Limits, ask
-from dataplane.forks.nursery import Nursery
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.metadata.personaldb.group_rows import Group, GroupRows, PayloadObject, StoredEntry
-from dataplane.metadata.personaldb.head_rows import HeadRows
-from dataplane.metadata.personaldb.key_rows import KeyRows
 from dataplane.personaldb.heads import Heads
+from dataplane.personaldb.postgres.group_rows import Group, GroupRows, PayloadObject, StoredEntry
+from dataplane.personaldb.postgres.head_rows import HeadRows
+from dataplane.personaldb.postgres.key_rows import KeyRows
 from dataplane.personaldb.signing import SigningKeys
 from dataplane.personaldb.stored_history import Read, load_history
+from dataplane.runtime.sandbox.fork_server import Nursery
+from dataplane.runtime.sandbox.task_protocol import Limits, ask
 
 _NODE: Final = "node"
 """The author name of renewal entries."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Final, Protocol
 
 from dataplane.errors import MetadataUnavailable, NoSuchKey
-from dataplane.metadata.personaldb.head_rows import Place
+from dataplane.personaldb.postgres.head_rows import Place
 
 LOOK_SECONDS: Final = 1.0
 

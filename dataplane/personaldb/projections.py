@@ -13,10 +13,10 @@ from typing import Any, Final
 
 from anvil.personaldb.format.entries import PROJECTION
 from dataplane.errors import InvalidArgument
-from dataplane.forks.answers import Limits, ask
-from dataplane.forks.nursery import Nursery
-from dataplane.metadata.personaldb.group_rows import Group, GroupRows
+from dataplane.personaldb.postgres.group_rows import Group, GroupRows
 from dataplane.personaldb.stored_history import Read, load_history
+from dataplane.runtime.sandbox.fork_server import Nursery
+from dataplane.runtime.sandbox.task_protocol import Limits, ask
 
 MAX_PROJECTIONS: Final = 20
 MAX_FILE_BYTES: Final = 64 << 20

@@ -1,6 +1,6 @@
 """Defines the operations on a PersonalDB group that the S3 API and the native API offer to an authorized caller.
 
-`s3gateway/operations/personaldb.py` implements them.
+`s3gateway/operations/extensions/personaldb.py` implements them.
 """
 
 from __future__ import annotations
@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
 from anvil.personaldb.format.entries import Kind
-from dataplane.metadata.personaldb.group_rows import Group, StoredEntry
-from dataplane.metadata.personaldb.key_rows import StoredKey
 from dataplane.personaldb.heads import Heads
+from dataplane.personaldb.postgres.group_rows import Group, StoredEntry
+from dataplane.personaldb.postgres.key_rows import StoredKey
 
 
 class Head(NamedTuple):

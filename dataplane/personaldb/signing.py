@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from anvil.personaldb.format.entries import key_name
 from dataplane.crypto.keys import KeyRing
-from dataplane.metadata.personaldb.key_rows import KeyRows, StoredKey
+from dataplane.personaldb.postgres.key_rows import KeyRows, StoredKey
 
 _REMEMBERED_SECONDS: Final = 5.0
 """The time for which the current key is cached, and thus for which a revoked key may still sign."""

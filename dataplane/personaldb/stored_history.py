@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 
 from anvil.personaldb.format.entries import Kind, Statement, object_name, read_statement
-from dataplane.metadata.personaldb.group_rows import Group, GroupRows
+from dataplane.personaldb.postgres.group_rows import Group, GroupRows
 
 Read = Callable[[str], AsyncIterator[bytes | memoryview]]
 """Yields the content of an object, given its name below the group's."""

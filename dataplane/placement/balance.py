@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dataplane.contracts import BlobRecord, StoreRecord
+from dataplane.contracts.values import BlobRecord, StoreRecord
 from dataplane.placement.domains import spread
 from dataplane.placement.rendezvous import ranked
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
-from dataplane.contracts import StoreRecord
+from dataplane.contracts.values import StoreRecord
 
 
 def domain_count(stores: Iterable[StoreRecord]) -> int:

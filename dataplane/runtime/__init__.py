@@ -1,1 +1,1 @@
-"""Small building blocks that all layers of the server use."""
+"""Process-level building blocks: clocks, budgets, rate limits, backoff, failpoints and sandboxes."""

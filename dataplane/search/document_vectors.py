@@ -12,9 +12,9 @@ from typing import Final
 
 from dataplane.errors import AlreadyExists, NoSuchResource
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.metadata.indexes.index_rows import IndexRows, TextIndex
-from dataplane.metadata.vectors.store import VectorStore
-from dataplane.metadata.vectors.values import IndexDefinition, Metric, Mode, Vector, VectorIndex
+from dataplane.search.postgres.index_rows import IndexRows, TextIndex
+from dataplane.search.vectors.store import VectorStore
+from dataplane.search.vectors.values import IndexDefinition, Metric, Mode, Vector, VectorIndex
 
 FIRST_TENANT: Final = 1 << 62
 """The offset from a text index's ID to its synthetic tenant ID.

@@ -9,7 +9,7 @@ from math import isfinite
 from typing import Any, Final, Protocol
 from urllib.parse import urlsplit
 
-from dataplane.transport.http_call import Answer, CallPool, HttpCall, Unreached
+from dataplane.net.http_client import Answer, CallPool, HttpCall, Unreached
 
 TEXTS_AT_ONCE: Final = 32
 """The maximum number of texts per request, which is the default limit of text-embeddings-inference."""

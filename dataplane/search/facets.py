@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any, Final
 
-from dataplane.contracts import ObjectVersion
-from dataplane.indexes.object_fields import value_of
+from dataplane.contracts.values import ObjectVersion
+from dataplane.search.model.object_fields import value_of
 
 COUNTED: Final = 10_000
 """The maximum number of hits that are counted, across all pages."""

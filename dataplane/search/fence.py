@@ -11,8 +11,8 @@ from typing import Final
 
 from dataplane.errors import IndexNotReady, InvalidArgument, MetadataUnavailable
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.metadata.indexes.changed_keys import LOOK_EVERY_SECONDS, ChangedKeys
-from dataplane.metadata.indexes.index_rows import IndexRows, TextIndex
+from dataplane.search.postgres.changed_keys import LOOK_EVERY_SECONDS, ChangedKeys
+from dataplane.search.postgres.index_rows import IndexRows, TextIndex
 
 WAIT_SECONDS: Final = 10.0
 KNOWN_SECONDS: Final = 1.0

@@ -6,15 +6,15 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from dataplane.contracts import ObjectVersion
-from dataplane.indexes.compiled_query import CompiledQuery, CompiledTerm, compile_query, words_to_stem
-from dataplane.indexes.languages import NO_LANGUAGE
-from dataplane.indexes.snippets import Snippet, SnippetCutter
-from dataplane.indexes.text_query import TextQuery
+from dataplane.contracts.values import ObjectVersion
 from dataplane.metadata.database.replica import Reads
-from dataplane.metadata.indexes.excerpt_rows import Excerpt, read_excerpts
-from dataplane.metadata.indexes.index_rows import TextIndex
-from dataplane.metadata.indexes.stemmer import Stemmer
+from dataplane.search.model.compiled_query import CompiledQuery, CompiledTerm, compile_query, words_to_stem
+from dataplane.search.model.languages import NO_LANGUAGE
+from dataplane.search.model.snippets import Snippet, SnippetCutter
+from dataplane.search.model.text_query import TextQuery
+from dataplane.search.postgres.excerpt_rows import Excerpt, read_excerpts
+from dataplane.search.postgres.index_rows import TextIndex
+from dataplane.search.postgres.stemmer import Stemmer
 
 AT_ONCE: Final = 100
 """The number of hits whose texts are in memory at the same time."""

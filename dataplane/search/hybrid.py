@@ -11,17 +11,17 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from dataplane.contracts import BucketRecord, ObjectVersion
-from dataplane.metadata.indexes.index_rows import TextIndex
-from dataplane.metadata.listings.object_search import RowSearch
-from dataplane.metadata.vectors.store import VectorStore
-from dataplane.metadata.vectors.values import Nearest, Vector, VectorIndex
+from dataplane.contracts.values import BucketRecord, ObjectVersion
 from dataplane.metadata.versions.lookup import Lookup, current_batch
 from dataplane.search.document_vectors import written_of
 from dataplane.search.fusion import fused
+from dataplane.search.paging import Reader
+from dataplane.search.postgres.index_rows import TextIndex
+from dataplane.search.postgres.object_search import RowSearch
 from dataplane.search.query import Query
-from dataplane.search.searches import Page, Searches
-from dataplane.search.walks import Reader
+from dataplane.search.service import Page, Searches
+from dataplane.search.vectors.store import VectorStore
+from dataplane.search.vectors.values import Nearest, Vector, VectorIndex
 
 EACH: Final = 100
 """The number of hits taken from each ranking."""

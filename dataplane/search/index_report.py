@@ -8,14 +8,14 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from dataplane.errors import InvalidArgument
-from dataplane.indexes.filters import EVERYTHING
-from dataplane.indexes.texts import Reason
 from dataplane.metadata.database.replica import Reads
-from dataplane.metadata.indexes.index_rows import TextIndex
-from dataplane.metadata.indexes.note_rows import FileNote, read_first_notes, read_notes
-from dataplane.metadata.listings.object_search import RowSearch
 from dataplane.search.facets import COUNTED
-from dataplane.search.walks import MayRead
+from dataplane.search.model.filters import EVERYTHING
+from dataplane.search.model.texts import Reason
+from dataplane.search.paging import MayRead
+from dataplane.search.postgres.index_rows import TextIndex
+from dataplane.search.postgres.note_rows import FileNote, read_first_notes, read_notes
+from dataplane.search.postgres.object_search import RowSearch
 
 LISTED: Final = 100
 AT_ONCE: Final = 500

@@ -10,19 +10,19 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.values import BucketRecord
 from dataplane.errors import InvalidArgument
-from dataplane.indexes.definition import IndexDefinition
-from dataplane.indexes.query_tree import QueryTree
 from dataplane.metadata.database.replica import Reads
-from dataplane.metadata.indexes.document_search import Match
-from dataplane.metadata.indexes.index_rows import TextIndex
 from dataplane.metadata.listings.key_ranges import KeyRange, Ranges, common, without
-from dataplane.metadata.listings.name_search import NameSearch
 from dataplane.search import notices
+from dataplane.search.model.definition import IndexDefinition
+from dataplane.search.model.query_tree import QueryTree
 from dataplane.search.notices import Notice
+from dataplane.search.paging import Found, Walk
+from dataplane.search.postgres.document_search import Match
+from dataplane.search.postgres.index_rows import TextIndex
+from dataplane.search.postgres.name_search import NameSearch
 from dataplane.search.query import Query
-from dataplane.search.walks import Found, Walk
 
 _ALL: Final = "all:"
 _REST: Final = "rest:"

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
-from dataplane.indexes.filters import EVERYTHING, Filter, fields_of, parse_filter
-from dataplane.indexes.object_fields import asks_for_tags
-from dataplane.indexes.query_tree import parse_tree
-from dataplane.indexes.text_query import TextQuery, parse_text
+from dataplane.search.model.filters import EVERYTHING, Filter, fields_of, parse_filter
+from dataplane.search.model.object_fields import asks_for_tags
+from dataplane.search.model.query_tree import parse_tree
+from dataplane.search.model.text_query import TextQuery, parse_text
 
 MAX_HITS: Final = 1_000
 """The maximum number of hits per page."""

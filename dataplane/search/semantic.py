@@ -6,13 +6,13 @@ import json
 import logging
 from typing import Final
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.values import BucketRecord
 from dataplane.errors import IndexNotReady, InvalidArgument
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.search.document_vectors import DocumentVectors
 from dataplane.search.embeddings import Embedder, EmbeddingsUnavailable, TextRefused
 from dataplane.search.hybrid import HybridSearch
-from dataplane.search.searches import Searches
+from dataplane.search.service import Searches
 
 logger = logging.getLogger(__name__)
 

@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, AsyncIterable
 from dataclasses import replace
 
-from dataplane.contracts import BlobRecord
+from dataplane.contracts.values import BlobRecord
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import SEAL_BYTES, Stripes
 from dataplane.placement.domains import spread
 from dataplane.placement.rendezvous import ranked
 from dataplane.shards.fragments import FragmentReader
-from dataplane.shards.placing import WriteSettings, choose_stores
 from dataplane.shards.rebuild import PATIENCE, ShardsInWriting
+from dataplane.shards.store_selection import WriteSettings, choose_stores
 from dataplane.transport.base import ShardTransport
 
 

@@ -21,7 +21,7 @@ from pathlib import Path
 from uuid import UUID
 
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
-from dataplane.failpoints import any_armed, hit
+from dataplane.runtime.failpoints import any_armed, hit
 from dataplane.shards.directory_sync import Change, DirectorySync
 from dataplane.shards.identity import NotAStore, read_identity
 from dataplane.shards.layout import TEMPORARY_DIRECTORY, shard_path, temporary_path

@@ -12,11 +12,11 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from dataplane import metrics
-from dataplane.contracts import BlobRecord, RepairReason
+from dataplane.contracts.values import BlobRecord, RepairReason
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, Stripes
 from dataplane.shards.frames import BadFrame, ShardHeader, open_frame, shard_seed, unpack_header
 from dataplane.shards.plan import ReadPlan
+from dataplane.telemetry import metrics
 from dataplane.transport.base import Found, ReadGroup, ShardFailure, ShardMissing, ShardTransport, ShardUnreadable
 
 logger = logging.getLogger(__name__)

@@ -17,7 +17,7 @@ from uuid import UUID
 
 import xxhash
 
-from dataplane.contracts import Profile
+from dataplane.contracts.values import Profile
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, Stripes
 
 MAGIC = b"ANVILSHD"

@@ -12,7 +12,7 @@ import secrets
 from dataclasses import dataclass
 from pathlib import Path
 
-from dataplane.failpoints import hit
+from dataplane.runtime.failpoints import hit
 from dataplane.shards.durable_directory import make_durable_directory, remove_leftovers, sync_directory
 from dataplane.shards.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY, make_directories
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 from collections.abc import Collection, Iterable, Sequence
 
-from dataplane.contracts import Profile
+from dataplane.contracts.values import Profile
 
 
 class Verdict(enum.Enum):

@@ -19,8 +19,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TypeVar
 
-from dataplane import metrics
-from dataplane.contracts import BlobRecord
+from dataplane.contracts.values import BlobRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
 from dataplane.crypto.keys import BrokenSeal
 from dataplane.erasure.codec import codec_for
@@ -28,6 +27,7 @@ from dataplane.erasure.stripes import SegmentRange, Stripes
 from dataplane.errors import ObjectDamaged
 from dataplane.shards.fragments import FragmentReader, OnDamage, Patience, TooFewFragmentsError
 from dataplane.shards.spans import SPAN_SEGMENTS, OwnFiles, SpanReader, span_reader
+from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardTransport
 
 logger = logging.getLogger(__name__)

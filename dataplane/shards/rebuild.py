@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from dataplane.contracts import BlobRecord
+from dataplane.contracts.values import BlobRecord
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import Stripes
 from dataplane.shards.fragments import FragmentReader, OnDamage, Patience, TooFewFragmentsError

@@ -12,13 +12,13 @@ from collections.abc import Sequence
 from typing import Protocol
 from uuid import UUID
 
-from dataplane import metrics, tracing
-from dataplane.contracts import BlobRecord
+from dataplane.contracts.values import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.stripes import SegmentRange, Stripes
-from dataplane.failpoints import hit
+from dataplane.runtime.failpoints import hit
 from dataplane.shards.frames import ShardHeader, pack_header
 from dataplane.shards.native_read import NativeRead, native_read
+from dataplane.telemetry import metrics, tracing
 from dataplane.transport.base import StoreFailed
 from dataplane.transport.local import NearShards
 

@@ -12,14 +12,14 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass, replace
 
-from dataplane import metrics
-from dataplane.budget import ByteBudget
-from dataplane.contracts import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, Profile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectKey
 from dataplane.errors import DomainError
-from dataplane.shards.placed_blob import PlacedBlob
-from dataplane.shards.placing import WriteSettings, choose_stores
+from dataplane.runtime.budget import ByteBudget
+from dataplane.shards.store_selection import WriteSettings, choose_stores
+from dataplane.shards.write_attempt import PlacedBlob
+from dataplane.telemetry import metrics
 from dataplane.transport.base import Failures, ShardTransport
 
 MAX_PLACEMENTS = 3

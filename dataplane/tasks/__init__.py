@@ -1,1 +1,1 @@
-"""The generic framework for background tasks: retry and polling rules, and the worker loop."""
+"""The framework for background work: task queues, leases, retries and the worker loop."""

@@ -7,11 +7,11 @@ import logging
 
 import psycopg
 
-from dataplane import metrics
 from dataplane.errors import MetadataUnavailable, Unavailable
 from dataplane.tasks.changes import Changes
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.tasks.waiting import end, first_of, pause
+from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 

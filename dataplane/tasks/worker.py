@@ -12,8 +12,7 @@ import logging
 import random
 from collections.abc import Callable, Iterable, Sequence
 
-from dataplane import metrics
-from dataplane.clock import SYSTEM_CLOCK, Clock
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.tasks.changes import Changes
 from dataplane.tasks.periodic import rest, run_periodically, say_failure
 from dataplane.tasks.queue import ClaimedTask, TaskQueue
@@ -27,6 +26,7 @@ from dataplane.tasks.registry import (
 )
 from dataplane.tasks.rules import Hold, Pacing
 from dataplane.tasks.waiting import end, first_of, pause
+from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 

@@ -17,10 +17,10 @@ from functools import partial
 from typing import TypeVar
 from uuid import UUID
 
-from dataplane import tracing
-from dataplane.clock import SYSTEM_CLOCK, Clock
-from dataplane.contracts import StoreCondition, StoreRecord, StoreState
-from dataplane.drive_thread import start_drive_call
+from dataplane.contracts.values import StoreCondition, StoreRecord, StoreState
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
+from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.telemetry import tracing
 from dataplane.transport.base import (
     Buffer,
     Extent,
@@ -35,7 +35,7 @@ from dataplane.transport.base import (
     StoreSpace,
     WriteGroup,
 )
-from dataplane.transport.lanes import Lane
+from dataplane.transport.drive_executor import Lane
 from dataplane.transport.probes import Look, StoreProbes
 
 Result = TypeVar("Result")

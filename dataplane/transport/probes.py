@@ -11,7 +11,7 @@ import logging
 import math
 from collections.abc import Awaitable, Callable, Mapping
 
-from dataplane.clock import Clock
+from dataplane.runtime.clock import Clock
 from dataplane.transport.base import ShardFailure, StoreFailed, StoreSpace
 
 logger = logging.getLogger(__name__)

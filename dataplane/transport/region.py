@@ -15,8 +15,8 @@ from functools import partial
 from typing import NamedTuple
 from uuid import UUID
 
-from dataplane.clock import SYSTEM_CLOCK, Clock
-from dataplane.contracts import Peer, StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.values import Peer, StoreCondition, StoreRecord, StoreState
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.transport.base import (
     Buffer,
     Extent,
@@ -30,8 +30,8 @@ from dataplane.transport.base import (
 )
 from dataplane.transport.cooldowns import Cooldowns
 from dataplane.transport.local import LocalTransport
-from dataplane.transport.peer_client import PeerReadGroup, PeerWriteGroup, delete_at, lengths_at
-from dataplane.transport.peer_link import PeerLink, PeerSession
+from dataplane.transport.peers.client import PeerReadGroup, PeerWriteGroup, delete_at, lengths_at
+from dataplane.transport.peers.link import PeerLink, PeerSession
 
 FIRST_WORD_SECONDS = 10.0
 """The time that a new process waits for its first membership update. Discovery itself takes five seconds."""

@@ -1,1 +1,1 @@
-"""Enforces bucket and tenant quotas and collects live request traces."""
+"""Enforces bucket and tenant quotas."""

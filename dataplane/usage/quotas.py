@@ -13,11 +13,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from types import TracebackType
 from typing import Final, Protocol
 
-from dataplane.clock import SYSTEM_CLOCK, Clock
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.tenant_limits import UNLIMITED, Held, Quota
+from dataplane.contracts.values import BucketRecord
 from dataplane.errors import StorageQuotaExceeded
 from dataplane.ports import Body, BodyDigests, Digest
-from dataplane.tenant_limits import UNLIMITED, Held, Quota
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 
 LOOK_SECONDS: Final = 5.0
 """The maximum age of the cached usage, which includes other workers' writes."""

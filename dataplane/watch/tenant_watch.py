@@ -11,12 +11,12 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
-from dataplane.clock import Clock
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.values import BucketRecord
 from dataplane.metadata.journal.change_order import ChangePlace, ChangesDropped
 from dataplane.metadata.tasks.kinds import JournalEvent
+from dataplane.runtime.clock import Clock
 from dataplane.watch.feed import EpochChanged, Journal, Watch
-from dataplane.watch.wanted import BUCKET_CREATED, BUCKET_REMOVED, Wanted, WatchQuery
+from dataplane.watch.filters import BUCKET_CREATED, BUCKET_REMOVED, Wanted, WatchQuery
 from dataplane.watch.watches import PERMISSION_SECONDS, Shown
 
 ROUND_SECONDS: Final = 1.0

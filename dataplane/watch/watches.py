@@ -8,18 +8,18 @@ from contextlib import AbstractContextManager, aclosing, asynccontextmanager, co
 from datetime import datetime
 from typing import Final, Protocol
 
-from dataplane import metrics
-from dataplane.clock import SYSTEM_CLOCK, Clock
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.pages import ListedObject
+from dataplane.contracts.values import BucketRecord
 from dataplane.errors import AccessDenied
 from dataplane.metadata.journal.change_order import ChangePlace, ChangesDropped
 from dataplane.metadata.tasks.kinds import JournalEvent
-from dataplane.pages import ListedObject
 from dataplane.ports import ObjectLister
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
+from dataplane.telemetry import metrics
 from dataplane.watch.errors import TooManyWatches, WatchCursorExpired, WatchEnded
 from dataplane.watch.feed import EpochChanged, Feed, Journal, Watch
+from dataplane.watch.filters import Wanted, require_events
 from dataplane.watch.token import TokenSigner
-from dataplane.watch.wanted import Wanted, require_events
 
 QUIET_SECONDS: Final = 20.0
 """The time without changes after which a watch reports its position."""

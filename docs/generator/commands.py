@@ -8,9 +8,9 @@ from collections.abc import Container, Iterator
 from django.core.management import get_commands, load_command_class
 from django.core.management.base import BaseCommand, DjangoHelpFormatter
 
+from anvil_cli.arguments import parser
 from anvil_site.configuration.options import OPTIONS
-from anvil_site.s3client.arguments import parser
-from control.management.spelling import spelled
+from control.management.command_names import spelled
 from docs.generator.markdown import code, page, table
 
 OWN_APPS = ("anvil_site", "control", "dataplane")
@@ -47,7 +47,7 @@ def _rows(parser: argparse.ArgumentParser, left_out: Container[str]) -> Iterator
 
 
 def _for_users() -> Iterator[str]:
-    """Of `s3client`, whose parsers hold further ones: `alias` has `alias set`."""
+    """Of `anvil_cli`, whose parsers hold further ones: `alias` has `alias set`."""
     open_parsers = [("", parser())]
     while open_parsers:
         name, one = open_parsers.pop(0)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from dataplane.indexes.filters import MAX_CONDITIONS, MAX_DEPTH, MAX_VALUES, Operator
+from dataplane.search.model.filters import MAX_CONDITIONS, MAX_DEPTH, MAX_VALUES, Operator
 from docs.generator.markdown import code, page, table
 
 MEANINGS: Final[Mapping[Operator, str]] = {

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import struct
 
-from anvil_site.backup import blob_files, manifest, ownership, packed_files, stored_blobs
+from anvil_site.backup import blob_files, manifest, ownership, stored_blobs
+from anvil_site.backup.targets import packed_files
 from anvil_site.databases.mirrors.directory import MIRROR_DIRECTORY
 from anvil_site.node.state import record
 from anvil_site.snapshots import descriptor, layout
@@ -13,7 +14,7 @@ from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES
 from dataplane.objects.settings import ObjectSettings
 from dataplane.shards import frames, snapshot_ids
 from dataplane.shards.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY, TEMPORARY_FAN_OUT
-from dataplane.shards.placing import WriteSettings
+from dataplane.shards.store_selection import WriteSettings
 from docs.generator.markdown import code, page, table
 
 

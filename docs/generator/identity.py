@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from control.iam.accounts import WEB_IDENTITY
-from control.iam.subjects import Subject
+from control.iam.dispatcher import WEB_IDENTITY
+from control.iam.resource_types import Subject
 from control.iam.table import IAM, STS
 from control.services.iam.aws_policies import AWS_POLICIES
 from dataplane.access.actions import MEANINGS
-from dataplane.access.policy.catalogue import ABSENT_KEYS, EVALUATED_KEYS, WITH_TAG
-from dataplane.access.policy.catalogue import ACTIONS as S3_ACTIONS
+from dataplane.access.policy.catalog import ABSENT_KEYS, EVALUATED_KEYS, WITH_TAG
+from dataplane.access.policy.catalog import ACTIONS as S3_ACTIONS
 from docs.generator.markdown import code, page, table
 
 _NOBODYS_RIGHT = "none: the role's trust policy decides"

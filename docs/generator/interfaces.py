@@ -15,10 +15,10 @@ import yaml
 from django.contrib import admin
 from django.contrib.admin import ModelAdmin
 
-from anvil_site.s3client import COMMANDS
+from anvil_cli import COMMANDS
 from anvil_site.settings.admin_site import _NAVIGATION as NAVIGATION
-from control.api.description import noun_of
-from control.management.spelling import spelled
+from control.api.openapi import noun_of
+from control.management.command_names import spelled
 from docs.generator.commands import own_commands
 from docs.generator.markdown import code, page, table
 

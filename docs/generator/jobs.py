@@ -7,21 +7,21 @@ from typing import Final
 
 from anvil_site.backup.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
 from anvil_site.snapshots.catalog import LEASE_NAME as METADATA_SNAPSHOT
-from control.services.repair.healing_tally import NAME as HEALING_TALLY
 from control.services.repair.repair_rate import NAME as REPAIR_RATE
-from control.services.topology.held_shards import NAME as HELD_SHARDS
+from control.services.repair.repair_totals import NAME as HEALING_TALLY
+from control.services.topology.shard_counts import NAME as HELD_SHARDS
 from dataplane.jobs.cleanup.lifecycle import NAME as LIFECYCLE
-from dataplane.jobs.index_documents import LEASE as INDEXER
-from dataplane.jobs.key_uses import NAME as SERVER_KEY
+from dataplane.jobs.key_usage import NAME as SERVER_KEY
 from dataplane.jobs.redundancy.move_shards import MOVES
-from dataplane.jobs.replication import NAME as REPLICATION
 from dataplane.jobs.scans.pass_names import LOSSES, REBALANCE
-from dataplane.jobs.vector_upkeep import NAME as VECTORS
-from dataplane.metadata.indexes.changed_keys import NAME as TEXT_INDEXES
-from dataplane.metadata.journal.notification_rows import NAME as NOTIFICATIONS
 from dataplane.metadata.journal.usage_rows import NAME as USAGE
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME as BACKUP
 from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.notifications.rows import NAME as NOTIFICATIONS
+from dataplane.replication.job import NAME as REPLICATION
+from dataplane.search.indexer.index_documents import LEASE as INDEXER
+from dataplane.search.postgres.changed_keys import NAME as TEXT_INDEXES
+from dataplane.search.vectors.upkeep_job import NAME as VECTORS
 from docs.generator.markdown import code, page, table
 
 TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {

@@ -2,28 +2,21 @@
 
 from __future__ import annotations
 
+from anvil_http.limits import Limits
 from anvil_site.configuration.options import OPTIONS
-from anvil_site.listener.limits import Limits
-from anvil_site.logs import QUEUE_LIMIT_LINES
 from anvil_site.node.processes.http_servers import MOST_CONNECTIONS as MOST_CONSOLE_CONNECTIONS
-from anvil_site.node.processes.listening import BACKLOG
+from anvil_site.node.processes.sockets import BACKLOG
+from anvil_site.observability.logs import QUEUE_LIMIT_LINES
+from control.directory.orm_threads import WAITING_LIMIT
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
-from control.orm_threads import WAITING_LIMIT
 from control.relations.fact_rows import MAX_FACTS
-from control.relations.reach_rows import MAX_BELOW
+from control.relations.reachability import MAX_BELOW
 from control.services.accounts.remotes import REMOTES_PER_TENANT_LIMIT
 from control.services.accounts.webhooks import WEBHOOKS_PER_TENANT_LIMIT
 from control.services.buckets.bucket_documents import MAX_OF_A_KIND
 from control.sizes import in_units, spell_size
 from dataplane.access.acl import MAX_GRANTS
 from dataplane.access.policy.parse import MAX_POLICY_BYTES
-from dataplane.authz.evaluate import MAX_DEPTH
-from dataplane.authz.questions import MAX_UPDATES
-from dataplane.authz.schema_text import MAX_SCHEMA_BYTES
-from dataplane.extraction.files import MAX_FILE_BYTES, MAX_NESTING, ReadingLimits
-from dataplane.extraction.packages import MAX_MEMBERS, MAX_UNPACKED_BYTES
-from dataplane.indexes.texts import MAX_TEXT_BYTES
-from dataplane.jobs.notifications import UNSENT_LIMIT
 from dataplane.metadata.database import pool
 from dataplane.metadata.database.batcher import DEFAULT_LIMITS as BATCH
 from dataplane.metadata.tasks.user_lease_rows import MAX_HELD
@@ -31,9 +24,16 @@ from dataplane.native.object_messages import MAX_PIECE_BYTES
 from dataplane.native.servicers.leases import LONGEST_SECONDS
 from dataplane.native.servicers.relation_watch import MAX_OF_TENANT
 from dataplane.native.stream_records import MAX_RECORDS
+from dataplane.notifications.job import UNSENT_LIMIT
 from dataplane.objects.settings import MAX_OBJECT_BYTES, MAX_PART_BYTES, MAX_PARTS, ObjectSettings
-from dataplane.shards.placing import WriteSettings
+from dataplane.relations.api_types import MAX_UPDATES
+from dataplane.relations.evaluate import MAX_DEPTH
+from dataplane.relations.schema_parser import MAX_SCHEMA_BYTES
+from dataplane.search.extraction.extractor import MAX_FILE_BYTES, MAX_NESTING, ReadingLimits
+from dataplane.search.extraction.packages import MAX_MEMBERS, MAX_UNPACKED_BYTES
+from dataplane.search.model.texts import MAX_TEXT_BYTES
 from dataplane.shards.reader import ReadSettings
+from dataplane.shards.store_selection import WriteSettings
 from dataplane.transport.local import LocalLimits
 from dataplane.watch.watches import TENANT_SHARE
 from docs.generator.markdown import code, page, table
@@ -41,14 +41,14 @@ from s3gateway import cors
 from s3gateway.admission.inflight import SMALL_SHARE
 from s3gateway.body.form import MAX_FIELD_BYTES
 from s3gateway.operations.copy_source import MAX_COPY_BYTES
+from s3gateway.operations.extensions.object_extract import MAX_ENTRIES
 from s3gateway.operations.multipart import MAX_COMPLETE_BYTES
-from s3gateway.operations.object_extract import MAX_ENTRIES
 from s3gateway.operations.object_list import MAX_KEYS
 from s3gateway.select.queries import QueryLimits
 from s3gateway.select.tables import MAX_DOCUMENT_BYTES, MAX_LINE_BYTES
 from s3gateway.settings import MAX_KEY_BYTES, GatewaySettings
 from s3gateway.shapes import tagging, website
-from s3gateway.shapes.deleting import MAX_DELETES
+from s3gateway.shapes.delete_objects import MAX_DELETES
 from s3gateway.shapes.rules import lifecycle
 
 Rows = list[tuple[str, str, str]]

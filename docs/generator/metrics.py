@@ -1,11 +1,11 @@
-"""The page of metrics, from `dataplane/metrics.py` and what a scrape reads besides."""
+"""The page of metrics, from `dataplane/telemetry/metrics.py` and what a scrape reads besides."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from anvil_site.telemetry import NODE_METRICS
-from dataplane.metrics import DEFINITIONS
+from anvil_site.observability.metrics_endpoint import NODE_METRICS
+from dataplane.telemetry.metrics import DEFINITIONS
 from docs.generator.markdown import code, page, table
 
 QUESTIONS: Final = (

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from anvil_site.configuration.option_rows import Option
+from anvil_site.configuration.option_definition import Option
 from anvil_site.configuration.options import OPTIONS
 from docs.generator.markdown import code, page, table
 

@@ -20,7 +20,7 @@ class MemberChanged:
 
 @dataclass(frozen=True, slots=True)
 class BroadcastReceived:
-    """Another member's broadcast arrived. Duplicates are suppressed while `gossip.core.beliefs` retains its ID."""
+    """Another member's broadcast arrived. Duplicates are suppressed while `gossip.core.member_state` retains its ID."""
 
     payload: bytes
 

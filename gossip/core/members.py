@@ -11,10 +11,10 @@ import bisect
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from gossip.core.chance import Chance
 from gossip.core.config import MAX_MEMBERS
 from gossip.core.messages import NodeId, Status
 from gossip.core.metadata import Metadata
+from gossip.core.random_source import Chance
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import math
 
+from gossip.core.broadcast_queue import NewsQueue
 from gossip.core.codec import MAX_DATAGRAM_BYTES, pack_message, pack_news
 from gossip.core.config import Config
 from gossip.core.members import Members
 from gossip.core.messages import Accusation, Message, NodeId, Status
-from gossip.core.news_queue import NewsQueue
 from gossip.core.suspicion import magnitude
 
 

@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from gossip.core.awareness import Awareness, heard_well
-from gossip.core.chance import Chance
 from gossip.core.config import MAX_MEMBERS, Config
+from gossip.core.local_health import Awareness, heard_well
 from gossip.core.members import Members
 from gossip.core.messages import Ack, Nack, NodeId, Ping, PingRequest
 from gossip.core.outbox import Outbox
+from gossip.core.random_source import Chance
 from gossip.core.timers import Timers
 
 MAX_RELAYS = 512

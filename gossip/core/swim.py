@@ -10,9 +10,6 @@ from __future__ import annotations
 
 from collections import deque
 
-from gossip.core.awareness import Awareness
-from gossip.core.beliefs import Beliefs
-from gossip.core.chance import Chance
 from gossip.core.codec import (
     BROADCAST_ID_BYTES,
     MAX_PAYLOAD_BYTES,
@@ -23,6 +20,8 @@ from gossip.core.codec import (
 )
 from gossip.core.config import Config
 from gossip.core.events import Event
+from gossip.core.local_health import Awareness
+from gossip.core.member_state import Beliefs
 from gossip.core.members import Member, Members
 from gossip.core.messages import (
     NODE_ID_BYTES,
@@ -39,6 +38,7 @@ from gossip.core.messages import (
 from gossip.core.metadata import Metadata
 from gossip.core.outbox import Outbox
 from gossip.core.prober import Prober
+from gossip.core.random_source import Chance
 from gossip.core.timers import Timers
 
 

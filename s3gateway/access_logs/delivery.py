@@ -11,11 +11,11 @@ from collections.abc import Awaitable, Callable, Iterable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
-from dataplane import metrics
-from dataplane.contracts import BucketRecord, DocumentKind
+from dataplane.contracts.log_lines import Destination, Source
+from dataplane.contracts.values import BucketRecord, DocumentKind
 from dataplane.errors import BadInput
-from dataplane.log_lines import Destination, Source
 from dataplane.ports import Directory
+from dataplane.telemetry import metrics
 from s3gateway.access_logs.permission import SERVICE, may_receive_logs
 from s3gateway.authorization.policies import rules_of
 from s3gateway.shapes.rules.logging_rule import UNIQUE_CHARACTERS, allows_keys, object_key

@@ -7,7 +7,7 @@ from typing import Final
 from dataplane.access.decide import LOG_SERVICE, decide_log_delivery
 from dataplane.access.policy.document import ARN_PREFIX
 from dataplane.access.rules import BucketRules
-from dataplane.log_lines import Destination, Source
+from dataplane.contracts.log_lines import Destination, Source
 
 SERVICE: Final = LOG_SERVICE
 

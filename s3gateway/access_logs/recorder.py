@@ -16,11 +16,11 @@ from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final, Protocol
 
-from dataplane import metrics
-from dataplane.contracts import BucketRecord, DocumentKind
+from dataplane.contracts.log_lines import Destination, Lines, Source
+from dataplane.contracts.values import BucketRecord, DocumentKind
 from dataplane.errors import DomainError
-from dataplane.log_lines import Destination, Lines, Source
 from dataplane.ports import Directory
+from dataplane.telemetry import metrics
 from s3gateway.access_logs.lines import (
     LoggedRequest,
     Subrequest,

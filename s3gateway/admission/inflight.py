@@ -16,11 +16,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from time import monotonic
 
-from dataplane import metrics
-from dataplane.budget import ByteBudget
+from dataplane.contracts.tenant_limits import Rates
 from dataplane.errors import Overloaded
-from dataplane.tenant_limits import Rates
-from dataplane.token_bucket import TokenBucket
+from dataplane.runtime.budget import ByteBudget
+from dataplane.runtime.token_bucket import TokenBucket
+from dataplane.telemetry import metrics
 from s3gateway.admission.tenant_share import Tenants, Traffic
 from s3gateway.http.stream import RequestStream
 

@@ -10,10 +10,10 @@ from __future__ import annotations
 from time import monotonic
 from typing import Final
 
-from dataplane import metrics
+from dataplane.contracts.tenant_limits import MOST_BURST_SECONDS, Rates
 from dataplane.errors import Overloaded
-from dataplane.tenant_limits import MOST_BURST_SECONDS, Rates
-from dataplane.token_bucket import TokenBucket
+from dataplane.runtime.token_bucket import TokenBucket
+from dataplane.telemetry import metrics
 
 FOR_EACH_FREE: Final = 7
 

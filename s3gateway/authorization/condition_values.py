@@ -1,4 +1,4 @@
-"""Provides a request's values for the policy condition keys listed in `dataplane.access.policy.catalogue`."""
+"""Provides a request's values for the policy condition keys listed in `dataplane.access.policy.catalog`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
-from dataplane.access.policy.catalogue import (
+from dataplane.access.policy.catalog import (
     EVALUATED_KEYS,
     EXISTING_TAG,
     PREFIX,
@@ -18,8 +18,8 @@ from dataplane.access.policy.catalogue import (
 )
 from dataplane.access.policy.patterns import Doubt
 from dataplane.access.policy.principals import principal_arn, user_id
-from dataplane.contracts import BucketRecord, Principal, Retention
-from dataplane.identity import PrincipalKind
+from dataplane.contracts.identity import PrincipalKind
+from dataplane.contracts.values import BucketRecord, Principal, Retention
 from s3gateway.auth.authenticate import IN_HEADER
 from s3gateway.auth.payload import PayloadKind
 from s3gateway.http.client_address import Origin, origin_of

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from dataplane.contracts import BucketRecord, Principal
+from dataplane.contracts.values import BucketRecord, Principal
 from s3gateway.auth.payload import UNSIGNED, PayloadAuthentication
 from s3gateway.http.request import S3Request
 from s3gateway.routing.spec import Operation

@@ -19,9 +19,9 @@ from dataplane.access.policy.document import DENIES_ALL, Policy, Question
 from dataplane.access.policy.parse import parse_policy
 from dataplane.access.policy.scope import KeyScope, scope_of_policy
 from dataplane.access.rules import NO_BLOCK, NO_RULES, BucketRules, PublicAccessBlock
-from dataplane.contracts import BucketRecord, DocumentKind
+from dataplane.contracts.identity import Entitlements
+from dataplane.contracts.values import BucketRecord, DocumentKind
 from dataplane.errors import MalformedPolicy
-from dataplane.identity import Entitlements
 from dataplane.metadata.listings.key_ranges import NO_KEYS, Ranges, united
 from dataplane.ports import Directory
 from s3gateway.authorization.condition_values import NOTHING_MORE, ConditionValues, Known

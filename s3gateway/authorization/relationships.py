@@ -11,7 +11,11 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final, TypeAlias
 
 from dataplane.access import actions
-from dataplane.authz.bucket_schema import (
+from dataplane.contracts.values import BucketRecord, DocumentKind, Principal
+from dataplane.errors import OverLimit
+from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRange, Ranges, united
+from dataplane.objects.partial_listing import Visible
+from dataplane.relations.bucket_schema import (
     BUCKET,
     FOLDER,
     LIST,
@@ -24,12 +28,8 @@ from dataplane.authz.bucket_schema import (
     things_above,
     things_of,
 )
-from dataplane.authz.port import HeldPermissions
-from dataplane.authz.relationship import Thing
-from dataplane.contracts import BucketRecord, DocumentKind, Principal
-from dataplane.errors import OverLimit
-from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRange, Ranges, united
-from dataplane.objects.partial_listing import Visible
+from dataplane.relations.port import HeldPermissions
+from dataplane.relations.relationship import Thing
 from s3gateway.http.errors import S3Error
 
 logger = logging.getLogger(__name__)

@@ -30,9 +30,9 @@ from dataplane.access.key_scope import key_scope
 from dataplane.access.policy.conditions import Effect
 from dataplane.access.policy.scope import ANY_KEY, KeyScope
 from dataplane.access.rules import NO_BLOCK, NO_RULES, PublicAccessBlock
-from dataplane.contracts import BucketRecord, Grant, ObjectVersion, Principal
+from dataplane.contracts.identity import Standing
+from dataplane.contracts.values import BucketRecord, Grant, ObjectVersion, Principal
 from dataplane.errors import MarkerNotAllowed, NotFound
-from dataplane.identity import Standing
 from dataplane.metadata.listings.key_ranges import NO_KEYS, KeyRange, Ranges, without
 from s3gateway.authorization.condition_values import NOTHING_MORE, Known
 from s3gateway.authorization.policies import PolicyEvaluator, has_rules, ownership_of
@@ -43,10 +43,10 @@ from s3gateway.http.headers import named_version
 from s3gateway.routing.spec import Operation, Scope, Support
 
 if TYPE_CHECKING:
-    from dataplane.authz.port import HeldPermissions
     from dataplane.objects.partial_listing import Visible
     from dataplane.objects.reader import ObjectReader
     from dataplane.ports import Directory
+    from dataplane.relations.port import HeldPermissions
     from s3gateway.authorization.context import RequestContext
     from s3gateway.settings import GatewaySettings
 

@@ -11,7 +11,7 @@ from typing import Final
 from anvil.s3.request_signing import encoded_path
 from anvil.s3.signature import ALGORITHM
 from dataplane.access.mandates import Mandate
-from dataplane.contracts import BucketRecord, Principal
+from dataplane.contracts.values import BucketRecord, Principal
 from dataplane.errors import AccessDenied, DomainError, InvalidKey
 from s3gateway.accounting import Outcome
 from s3gateway.admission.inflight import Flights
@@ -22,7 +22,7 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request, Signature
 from s3gateway.http.response import Response
 from s3gateway.http.stream import no_body
-from s3gateway.native.refusals import to_domain_error
+from s3gateway.native.errors import to_domain_error
 from s3gateway.operations.call import Call
 from s3gateway.routing.addressing import check_key
 from s3gateway.routing.table import OPERATIONS

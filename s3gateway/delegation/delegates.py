@@ -7,17 +7,17 @@ from dataclasses import replace
 from typing import Protocol
 
 from dataplane.access.mandates import Mandate, Mandator, acting_principal, owner_mandate, owner_principal
-from dataplane.contracts import BucketRecord, ObjectVersion, Principal
+from dataplane.contracts.values import BucketRecord, ObjectVersion, Principal
 from dataplane.errors import AccessDenied, CustomerKeyNeeded
+from dataplane.objects.bytes_body import WholeBody
 from dataplane.objects.delegation import IsReplicated
-from dataplane.objects.whole_body import WholeBody
 from s3gateway.admission.inflight import FlightLimits, Flights
 from s3gateway.delegation import replicas
 from s3gateway.delegation.calls import DelegatedCalls
 from s3gateway.delegation.inert_metadata import inert_metadata
 from s3gateway.operations.call import Call
 from s3gateway.operations.new_object import new_object
-from s3gateway.operations.sealing import is_customers, unsealed
+from s3gateway.operations.sse import is_customers, unsealed
 from s3gateway.services import Services
 
 

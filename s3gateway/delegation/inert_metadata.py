@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from dataplane.contracts import BucketRecord, ObjectVersion
+from dataplane.contracts.values import BucketRecord, ObjectVersion
 from dataplane.errors import BrokenLink
 from dataplane.objects.delegation import IsReplicated
 from s3gateway.http.headers import EXTRACT_METADATA
-from s3gateway.operations.links import LINK, is_link, target_name
+from s3gateway.operations.extensions.links import LINK, is_link, target_name
 
 INERT: Final = "anvil-inert-"
 

@@ -10,17 +10,17 @@ from typing import Final
 from dataplane.access import actions
 from dataplane.access.acl import Ownership, private, read_acl, without_public, write_acl
 from dataplane.access.mandates import Mandate, Mandator
-from dataplane.contracts import BucketRecord, DeleteItem, LockMode, ObjectAttributes, ObjectVersion, Retention
+from dataplane.contracts.guards import Guards
+from dataplane.contracts.values import BucketRecord, DeleteItem, LockMode, ObjectAttributes, ObjectVersion, Retention
 from dataplane.errors import DomainError, ObjectLockDisabled, Unavailable
-from dataplane.guards import Guards
-from dataplane.lifecycle.replica_state import strongest
+from dataplane.replication.replica_state import strongest
 from s3gateway.authorization.condition_values import Known, Lock
 from s3gateway.authorization.policies import ownership_of
 from s3gateway.authorization.stages import Access
 from s3gateway.delegation.calls import DelegatedCalls
 from s3gateway.http.errors import S3Error
 from s3gateway.operations.call import Call
-from s3gateway.operations.links import LINK
+from s3gateway.operations.extensions.links import LINK
 from s3gateway.operations.new_object import admit_object
 
 _READ: Final = "s3:GetObjectVersionForReplication"

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import NamedTuple
 
-from s3gateway.select.refusals import MESSAGES as SELECT_MESSAGES
+from s3gateway.select.errors import MESSAGES as SELECT_MESSAGES
 
 
 class ErrorKind(NamedTuple):

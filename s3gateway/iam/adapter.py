@@ -8,8 +8,8 @@ from typing import Final
 
 from dataplane.errors import DomainError, Unavailable
 from dataplane.ports import AccountCall, Accounts
+from s3gateway.admission.body_buffer import read_whole
 from s3gateway.admission.inflight import Flight
-from s3gateway.admission.whole_body import read_whole
 from s3gateway.auth.authenticate import Authenticator
 from s3gateway.authorization.condition_values import request_values
 from s3gateway.authorization.context import RequestContext
@@ -18,7 +18,7 @@ from s3gateway.http.response import Response
 from s3gateway.http.stream import RequestStream
 from s3gateway.iam.calls import parse_parameters
 from s3gateway.iam.error_codes import refusal
-from s3gateway.iam.replies import error_document, result_document
+from s3gateway.iam.responses import error_document, result_document
 from s3gateway.routing.spec import Operation, Scope
 from s3gateway.settings import KIB, GatewaySettings
 

@@ -14,11 +14,11 @@ from typing import Final
 from urllib.parse import urlencode
 
 from anvil.s3.request_signing import encoded_path
-from dataplane import metrics
 from dataplane.access.policy.patterns import Values
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.values import BucketRecord
 from dataplane.errors import DomainError, InvalidArgument, Overloaded
 from dataplane.native.authorizer import Caller, Wanted, Watchable
+from dataplane.telemetry import metrics
 from s3gateway.access_logs.lines import is_change
 from s3gateway.accounting import Outcome
 from s3gateway.admission.inflight import Ending, Flight, Flights
@@ -28,8 +28,8 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
 from s3gateway.http.stream import no_body
-from s3gateway.native.admitted import AdmittedCall
-from s3gateway.native.refusals import raise_refusal, refusing
+from s3gateway.native.admitted_call import AdmittedCall
+from s3gateway.native.errors import raise_refusal, refusing
 from s3gateway.operations.call import Call
 from s3gateway.operations.object_list import VisibleObjects
 from s3gateway.routing.addressing import check_bucket_name, check_key

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from dataplane.access.acl import AclGrant, Group, Permission, read_acl, write_acl
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 from s3gateway.authorization.policies import bucket_acl_now, sole_owner
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response, xml_response
-from s3gateway.operations.asked_acl import asked_acl
 from s3gateway.operations.call import Call
 from s3gateway.operations.object_headers import read_version_headers
+from s3gateway.operations.request_acl import asked_acl
 from s3gateway.shapes.acl import acl_document
 
 

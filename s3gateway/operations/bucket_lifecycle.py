@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Final
 from uuid import uuid4
 
-from dataplane.contracts import DocumentKind, UploadRecord
+from dataplane.contracts.values import DocumentKind, UploadRecord
 from dataplane.errors import DomainError
 from dataplane.lifecycle.document import UnreadableRulesError, read_configuration, write_configuration
 from dataplane.lifecycle.rules import Configuration, Rule, expiry, upload_expiry

@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Final
 
-from dataplane.contracts import BucketRecord, DocumentKind
-from dataplane.log_lines import Source
+from dataplane.contracts.log_lines import Source
+from dataplane.contracts.values import BucketRecord, DocumentKind
 from s3gateway.access_logs.delivery import TargetRefusesError
 from s3gateway.access_logs.permission import SERVICE, may_receive_logs
 from s3gateway.access_logs.recorder import AccessLogs, rule_of

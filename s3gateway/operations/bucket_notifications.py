@@ -1,4 +1,4 @@
-"""Handles a bucket's event notification configuration. `dataplane/jobs/notifications.py` sends the events."""
+"""Handles a bucket's event notification configuration. `dataplane/notifications/job.py` sends the events."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final
 
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 from dataplane.notifications.document import read_subscriptions, write_subscriptions
 from dataplane.notifications.messages import greeting
 from dataplane.notifications.subscriptions import Destination, Subscription, replacing

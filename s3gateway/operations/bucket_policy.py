@@ -6,7 +6,7 @@ import json
 
 from dataplane.access.acl import is_public
 from dataplane.access.policy.parse import MAX_TEXT_BYTES
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 from dataplane.errors import MalformedPolicy
 from s3gateway.authorization.policies import bucket_acl_now, parse_beside, public_access_now, read_policy
 from s3gateway.http.errors import S3Error

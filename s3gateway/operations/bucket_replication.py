@@ -12,8 +12,10 @@ from typing import Final
 
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.access.mandates import write_mandate
-from dataplane.contracts import BucketRecord, DocumentKind, ObjectVersion, Versioning
-from dataplane.lifecycle.replication import (
+from dataplane.contracts.values import BucketRecord, DocumentKind, ObjectVersion, Versioning
+from dataplane.metadata.listings.key_ranges import KeyRange, without
+from dataplane.metadata.tasks.kinds import ReplicationStatus
+from dataplane.replication.rules import (
     Replication,
     ReplicationRule,
     adds_existing,
@@ -21,8 +23,6 @@ from dataplane.lifecycle.replication import (
     replacing,
     write_replication,
 )
-from dataplane.metadata.listings.key_ranges import KeyRange, without
-from dataplane.metadata.tasks.kinds import ReplicationStatus
 from s3gateway.authorization.stages import Access
 from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import Header

@@ -5,15 +5,15 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from dataplane.contracts import BucketRecord, DocumentKind
+from dataplane.contracts.values import BucketRecord, DocumentKind
 from dataplane.errors import BucketAlreadyOwnedByYou
 from s3gateway.authorization.bucket_lookup import ElsewhereError
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.response import Response, xml_response
-from s3gateway.operations.asked_acl import new_bucket_documents, resets_bucket_acl
 from s3gateway.operations.bucket_logging import deliver_before_deletion, forget_after_deletion
 from s3gateway.operations.bucket_notifications import settle
 from s3gateway.operations.call import Call
+from s3gateway.operations.request_acl import new_bucket_documents, resets_bucket_acl
 from s3gateway.routing.addressing import check_bucket_name
 from s3gateway.shapes.buckets import buckets_document, location_document, parse_new_bucket
 from s3gateway.shapes.listing_tokens import BUCKETS, decode_token, encode_token

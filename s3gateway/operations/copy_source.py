@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
-from dataplane.contracts import BucketRecord, DocumentKind, ObjectVersion
+from dataplane.contracts.values import BucketRecord, DocumentKind, ObjectVersion
 from dataplane.errors import BrokenLink, MarkerNotAllowed, NotFound
 from dataplane.ports import Portion
 from s3gateway.access_logs.lines import SubrequestKind
@@ -22,9 +22,9 @@ from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.headers import Header, parse_version_id, version_header
 from s3gateway.http.preconditions import OF_COPY_SOURCE, check_source, read_conditions
 from s3gateway.operations.call import Call
-from s3gateway.operations.links import is_link, target_name
+from s3gateway.operations.extensions.links import is_link, target_name
 from s3gateway.operations.object_headers import names_version
-from s3gateway.operations.sealing import unsealed
+from s3gateway.operations.sse import unsealed
 from s3gateway.operations.subrequest_log import failed, log_subrequests, read_of
 from s3gateway.routing.addressing import parse_copy_source
 from s3gateway.shapes.encryption import COPY_SOURCE_CUSTOMER

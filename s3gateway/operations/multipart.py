@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from dataplane.contracts import (
+from dataplane.contracts.values import (
     NULL_VERSION,
     Checksum,
     ChecksumAlgorithm,
@@ -34,11 +34,11 @@ from s3gateway.http.request import header_text
 from s3gateway.http.response import Headers, Response, xml_response
 from s3gateway.operations.bucket_lifecycle import abort_headers, expiration_headers
 from s3gateway.operations.call import Call
-from s3gateway.operations.completion import answer_patiently
+from s3gateway.operations.keepalive import answer_patiently
 from s3gateway.operations.new_object import new_object
 from s3gateway.operations.object_headers import checksum_headers, encryption_headers, written_version_headers
 from s3gateway.operations.replicas import replica_checksum, replica_of
-from s3gateway.operations.sealing import is_customers, unsealed, unsealed_upload
+from s3gateway.operations.sse import is_customers, unsealed, unsealed_upload
 from s3gateway.shapes.encryption import CUSTOMER_ALGORITHM
 from s3gateway.shapes.multipart import (
     MAX_PART_NUMBER,

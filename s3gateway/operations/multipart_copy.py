@@ -12,8 +12,8 @@ from s3gateway.operations.copy_source import MAX_COPY_BYTES, open_copy_source, t
 from s3gateway.operations.multipart import parse_part_number
 from s3gateway.operations.object_headers import encryption_headers
 from s3gateway.operations.object_restore import require_restored_source
-from s3gateway.operations.sealing import unsealed_upload
-from s3gateway.shapes.copying import copy_document
+from s3gateway.operations.sse import unsealed_upload
+from s3gateway.shapes.copy_result import copy_document
 
 
 async def upload_part_copy(call: Call) -> Response:

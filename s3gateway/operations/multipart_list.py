@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import Final
 
-from dataplane.contracts import DocumentKind
-from dataplane.pages import PartPage, UploadPage
+from dataplane.contracts.pages import PartPage, UploadPage
+from dataplane.contracts.values import DocumentKind
 from s3gateway.authorization.policies import sole_owner
 from s3gateway.http.errors import invalid_argument
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.bucket_lifecycle import abort_headers
 from s3gateway.operations.call import Call
 from s3gateway.operations.object_list import parse_encoding, parse_limit
-from s3gateway.operations.sealing import unsealed_upload
+from s3gateway.operations.sse import unsealed_upload
 from s3gateway.shapes.listing import ListingRequest
 from s3gateway.shapes.multipart import UploadMarkers, parts_document, uploads_document
 

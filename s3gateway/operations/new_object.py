@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from dataplane.contracts import ObjectAttributes, ObjectVersion
+from dataplane.contracts.values import ObjectAttributes, ObjectVersion
 from dataplane.errors import BrokenLink, NotFound
 from s3gateway.http.errors import S3Error
-from s3gateway.operations.asked_acl import new_attributes
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import read_source
-from s3gateway.operations.links import LINK, target_name
-from s3gateway.operations.sealing import asks_for_seal, sealed
+from s3gateway.operations.extensions.links import LINK, target_name
+from s3gateway.operations.request_acl import new_attributes
+from s3gateway.operations.sse import asks_for_seal, sealed
 
 
 async def new_object(call: Call, headers: Mapping[bytes, bytes], *, size: int | None) -> ObjectAttributes:

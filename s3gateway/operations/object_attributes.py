@@ -8,7 +8,7 @@ from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.operations.object_headers import read_version_headers
 from s3gateway.operations.object_list import MAX_KEYS
-from s3gateway.operations.sealing import unsealed
+from s3gateway.operations.sse import unsealed
 from s3gateway.shapes.attributes import PartWindow, attributes_document, parse_attribute_names
 
 

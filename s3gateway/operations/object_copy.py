@@ -6,22 +6,22 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import NamedTuple
 
-from dataplane.contracts import ChecksumAlgorithm, DocumentKind, ObjectAttributes
+from dataplane.contracts.values import ChecksumAlgorithm, DocumentKind, ObjectAttributes
 from s3gateway.admission.memory import memory_of_copy
 from s3gateway.body.checksums import parse_algorithm
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.preconditions import write_conditions
 from s3gateway.http.request import header_text
 from s3gateway.http.response import Response, xml_response
-from s3gateway.operations.asked_acl import new_attributes
 from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import MAX_COPY_BYTES, CopySource, open_copy_source, require_tagging, too_large
 from s3gateway.operations.new_object import admit_object
 from s3gateway.operations.object_headers import encryption_headers, is_encrypted, written_version_headers
 from s3gateway.operations.object_restore import require_restored_source
-from s3gateway.operations.sealing import asks_for_seal
-from s3gateway.shapes.copying import copy_document
+from s3gateway.operations.request_acl import new_attributes
+from s3gateway.operations.sse import asks_for_seal
+from s3gateway.shapes.copy_result import copy_document
 
 _METADATA_DIRECTIVE = b"x-amz-metadata-directive"
 _TAGGING_DIRECTIVE = b"x-amz-tagging-directive"

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from dataplane.access.actions import OBJECT_DELETE
-from dataplane.contracts import Deleted, DeleteItem, DocumentKind
+from dataplane.contracts.values import Deleted, DeleteItem, DocumentKind
 from dataplane.errors import DomainError, NoSuchVersion
 from s3gateway.authorization.condition_values import Known
 from s3gateway.authorization.stages import Access
@@ -20,7 +20,7 @@ from s3gateway.operations.object_headers import DELETE_MARKER, version_headers
 from s3gateway.operations.object_lock import bypasses_governance
 from s3gateway.operations.replicas import IMPORT, REPLICA, replica_of
 from s3gateway.routing.addressing import check_key
-from s3gateway.shapes.deleting import DeleteResultWriter, parse_delete
+from s3gateway.shapes.delete_objects import DeleteResultWriter, parse_delete
 
 _MAX_DELETE_BYTES: Final = 4 * 1024 * 1024
 """The maximum size of a DeleteObjects body, sized for 1,000 escaped 1,024-byte keys with versions and conditions."""

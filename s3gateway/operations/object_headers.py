@@ -9,8 +9,8 @@ import base64
 from datetime import datetime
 from typing import Final
 
-from dataplane.contracts import NO_HEADERS, Checksum, ChecksumAlgorithm, ObjectVersion, restored_at
-from dataplane.seals import ObjectSeal, SealKind
+from dataplane.contracts.seals import ObjectSeal, SealKind
+from dataplane.contracts.values import NO_HEADERS, Checksum, ChecksumAlgorithm, ObjectVersion, restored_at
 from s3gateway.body.checksums import HEADER_OF
 from s3gateway.http.headers import (
     DEFAULT_CONTENT_TYPE_LINES,

@@ -5,9 +5,9 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Any, Final
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.pages import ObjectPage, VersionPage
+from dataplane.contracts.values import BucketRecord
 from dataplane.objects.partial_listing import list_visible
-from dataplane.pages import ObjectPage, VersionPage
 from s3gateway.authorization.policies import sole_owner
 from s3gateway.http.errors import invalid_argument
 from s3gateway.http.headers import parse_version_id

@@ -10,7 +10,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Mapping
 from datetime import UTC, datetime
 from typing import Final
 
-from dataplane.contracts import Checksum, DocumentKind, ObjectVersion
+from dataplane.contracts.values import Checksum, DocumentKind, ObjectVersion
 from dataplane.errors import NotModified
 from dataplane.ports import Portion
 from s3gateway.admission.memory import memory_of_reply
@@ -24,10 +24,10 @@ from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.bucket_replication import replication_headers
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import read_target
-from s3gateway.operations.links import is_link, seen_through
+from s3gateway.operations.extensions.links import is_link, seen_through
 from s3gateway.operations.object_headers import checksum_headers, object_headers, read_version_headers, restore_headers
 from s3gateway.operations.object_restore import require_restored
-from s3gateway.operations.sealing import unsealed
+from s3gateway.operations.sse import unsealed
 from s3gateway.shapes.encryption import CUSTOMER_ALGORITHM, SSE
 from s3gateway.shapes.multipart import MAX_PART_NUMBER
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from dataplane.access.actions import OBJECT_DELETE, OBJECT_WRITE
-from dataplane.contracts import NO_READ_CONDITIONS, Rename
+from dataplane.contracts.values import NO_READ_CONDITIONS, Rename
 from s3gateway.authorization.condition_values import NOTHING_MORE
 from s3gateway.authorization.stages import Access
 from s3gateway.http.errors import invalid_argument
@@ -36,9 +36,9 @@ from s3gateway.operations.copy_source import (
     require_tagging,
     spellings,
 )
-from s3gateway.operations.links import is_link
+from s3gateway.operations.extensions.links import is_link
 from s3gateway.operations.new_object import require_link_target
-from s3gateway.operations.sealing import resealed
+from s3gateway.operations.sse import resealed
 from s3gateway.routing.addressing import check_key
 
 _SOURCE: Final = b"x-amz-rename-source"

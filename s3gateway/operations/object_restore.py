@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from dataplane.contracts import ARCHIVES, ObjectVersion, restored_at
+from dataplane.contracts.values import ARCHIVES, ObjectVersion, restored_at
 from dataplane.lifecycle.rules import REAL_DAYS
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from s3gateway.settings import GatewaySettings
-from s3gateway.shapes.restoring import parse_restore
+from s3gateway.shapes.restore import parse_restore
 
 
 def require_restored(settings: GatewaySettings, version: ObjectVersion, of_source: str = "") -> None:

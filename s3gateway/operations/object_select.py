@@ -16,9 +16,9 @@ from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from s3gateway.operations.object_read import Begun
 from s3gateway.operations.object_restore import require_restored
-from s3gateway.operations.sealing import unsealed
+from s3gateway.operations.sse import unsealed
 from s3gateway.select import event_stream
-from s3gateway.select.link import PAIR, FrameKind
+from s3gateway.select.channel import PAIR, FrameKind
 from s3gateway.select.queries import QueryLost
 from s3gateway.select.selection import Selection
 from s3gateway.shapes.select import parse_selection

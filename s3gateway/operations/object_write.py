@@ -5,13 +5,13 @@ This is a hot path. A small PUT without special headers needs one attribute look
 
 from __future__ import annotations
 
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 from s3gateway.http.preconditions import write_conditions
 from s3gateway.http.response import Response
 from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.call import Call
+from s3gateway.operations.extensions.object_extract import EXTRACT, asks_to_extract, extract_archive
 from s3gateway.operations.new_object import new_object
-from s3gateway.operations.object_extract import EXTRACT, asks_to_extract, extract_archive
 from s3gateway.operations.object_headers import stored_headers
 from s3gateway.operations.replicas import IMPORT, REPLICA, replica_of
 

@@ -1,9 +1,9 @@
-"""Handles the object ownership setting of a bucket. `asked_acl.py` applies it to new objects."""
+"""Handles the object ownership setting of a bucket. `request_acl.py` applies it to new objects."""
 
 from __future__ import annotations
 
 from dataplane.access.acl import Ownership
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 from s3gateway.authorization.policies import bucket_acl_now
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response, xml_response

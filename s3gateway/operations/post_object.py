@@ -13,7 +13,7 @@ from typing import Final
 from urllib.parse import quote, urlsplit
 
 from dataplane.access.actions import OBJECT_WRITE
-from dataplane.contracts import DocumentKind, WriteKind
+from dataplane.contracts.values import DocumentKind, WriteKind
 from s3gateway.auth.authenticate import Authenticator, form_signature
 from s3gateway.auth.form import AUTHENTICATION_FIELDS, missing_field
 from s3gateway.auth.payload import UNSIGNED
@@ -27,11 +27,11 @@ from s3gateway.http.client_address import scheme_of_client
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.preconditions import write_conditions
 from s3gateway.http.response import Headers, Response, xml_response
-from s3gateway.operations.asked_acl import new_attributes
 from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.call import Call
 from s3gateway.operations.new_object import admit_object
 from s3gateway.operations.object_headers import stored_headers
+from s3gateway.operations.request_acl import new_attributes
 from s3gateway.routing.addressing import check_key
 from s3gateway.shapes.multipart import object_location
 from s3gateway.shapes.tagging import parse_tagging

@@ -9,11 +9,11 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from dataplane.access.actions import BUCKET_WRITE, OBJECT_DELETE, OBJECT_IMPORT, OBJECT_WRITE
-from dataplane.contracts import Checksum, ChecksumType, Versioning, WriteConditions
-from dataplane.guards import Guards
-from dataplane.lifecycle.replication import IMPORT_OF, REPLICA_CHECKSUM, REPLICA_OF
+from dataplane.contracts.guards import Guards
+from dataplane.contracts.values import Checksum, ChecksumType, Versioning, WriteConditions
 from dataplane.metadata.versions.import_header import read_import
 from dataplane.metadata.versions.version_ids import created_of
+from dataplane.replication.rules import IMPORT_OF, REPLICA_CHECKSUM, REPLICA_OF
 from s3gateway.authorization.condition_values import Known
 from s3gateway.authorization.stages import Access
 from s3gateway.body.checksums import CHECKSUM_HEADER_PREFIX, parse_object_checksum

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from dataplane.contracts import DocumentKind
-from s3gateway.control_address import NAMESPACE
+from dataplane.contracts.values import DocumentKind
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
+from s3gateway.s3_control import NAMESPACE
 from s3gateway.shapes.tagging import MAX_BUCKET_TAGS, checked_tags, parse_tagging, tagging_document, tags_of, write_tags
 from s3gateway.xml.reader import parse
 from s3gateway.xml.writer import XmlWriter

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dataplane.contracts import NULL_VERSION, BucketRecord, DocumentKind, ObjectVersion
+from dataplane.contracts.values import NULL_VERSION, BucketRecord, DocumentKind, ObjectVersion
 from dataplane.errors import DomainError
 from s3gateway.access_logs.lines import Subrequest, SubrequestKind
 from s3gateway.error_map import to_s3_error

@@ -14,9 +14,9 @@ from typing import Final
 import aiohttp
 from yarl import URL
 
+from dataplane.net.resolver import LastingResolver
 from dataplane.net.sessions import create_session
 from dataplane.transport.cooldowns import Cooldowns
-from dataplane.transport.name_lookup import LastingResolver
 from s3gateway.authorization.bucket_lookup import ElsewhereError
 from s3gateway.authorization.context import RequestContext
 from s3gateway.http.client_address import origin_of
@@ -24,7 +24,7 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Headers, Piece, Response
 from s3gateway.http.stream import RequestStream
-from s3gateway.regions.relay_mark import MARK, RelayKeys
+from s3gateway.regions.relay_header import MARK, RelayKeys
 from s3gateway.settings import GatewaySettings
 
 logger = logging.getLogger(__name__)

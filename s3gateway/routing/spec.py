@@ -17,7 +17,7 @@ import enum
 import re
 from dataclasses import dataclass
 
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 
 
 class Scope(enum.Enum):
@@ -92,7 +92,7 @@ class Operation:
     tags_in_body: bool = False
     """Whether the body contains tags. If a policy depends on them, authorization is deferred to the handler."""
     of_control: bool = False
-    """Whether this is an S3 Control operation, which names its bucket by ARN (`s3gateway/control_address.py`)."""
+    """Whether this is an S3 Control operation, which names its bucket by ARN (`s3gateway/s3_control.py`)."""
     any_region: bool = False
     """Whether the operation is served locally, without a 301, even if the bucket is in another region."""
     document: DocumentKind | None = None

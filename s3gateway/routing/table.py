@@ -21,7 +21,7 @@ from dataplane.access.actions import (
     OBJECT_READ,
     OBJECT_WRITE,
 )
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 from s3gateway.routing.spec import BodyKind, Operation, Scope, Support
 
 _SERVED, _XML, _STREAM = Support.SERVED, BodyKind.XML, BodyKind.STREAM
@@ -36,7 +36,7 @@ def _object(name: str, method: str, action: str, subresource: str = "", **rest: 
 
 
 def _kept(document: DocumentKind) -> dict[str, Any]:
-    return {"module": "kept_documents", "support": Support.STORED_ONLY, "document": document}
+    return {"module": "stored_only_config", "support": Support.STORED_ONLY, "document": document}
 
 
 _BUCKETS = (
@@ -55,7 +55,7 @@ _BUCKETS = (
         "GET",
         Scope.SERVICE,
         BUCKET_LIST,
-        module="bucket_watch",
+        module="extensions.watch",
         support=_SERVED,
         required=("events",),
         needs_bucket=False,
@@ -135,17 +135,17 @@ _OBJECTS = (
         "PUT",
         OBJECT_WRITE,
         "personaldb",
-        module="personaldb",
+        module="extensions.personaldb",
         support=_SERVED,
         body=BodyKind.JSON,
     ),
-    _object("GetPersonalDb", "GET", OBJECT_READ, "personaldb", module="personaldb", support=_SERVED),
+    _object("GetPersonalDb", "GET", OBJECT_READ, "personaldb", module="extensions.personaldb", support=_SERVED),
     _object(
         "SubmitPersonalDb",
         "POST",
         OBJECT_WRITE,
         "personaldb",
-        module="personaldb",
+        module="extensions.personaldb",
         support=_SERVED,
         body=_STREAM,
         per_key=True,
@@ -155,7 +155,7 @@ _OBJECTS = (
         "PUT",
         OBJECT_WRITE,
         "personaldb-projections",
-        module="personaldb_projections",
+        module="extensions.personaldb_projections",
         support=_SERVED,
         body=BodyKind.JSON,
     ),
@@ -164,10 +164,10 @@ _OBJECTS = (
         "GET",
         OBJECT_READ,
         "personaldb-projections",
-        module="personaldb_projections",
+        module="extensions.personaldb_projections",
         support=_SERVED,
     ),
-    _object("DeletePersonalDb", "DELETE", OBJECT_DELETE, "personaldb", module="personaldb", support=_SERVED),
+    _object("DeletePersonalDb", "DELETE", OBJECT_DELETE, "personaldb", module="extensions.personaldb", support=_SERVED),
     _object("UpdateObjectEncryption", "PUT", OBJECT_WRITE, "encryption", body=_XML),
     Operation(
         "WriteGetObjectResponse",
@@ -185,22 +185,24 @@ _LISTINGS = (
     _bucket("ListObjectsV2", "GET", BUCKET_LIST, module="object_list", support=_SERVED, equals=(("list-type", "2"),)),
     _bucket("ListObjectVersions", "GET", BUCKET_LIST, "versions", module="object_list", support=_SERVED),
     # MinIO's.
-    _bucket("ListenNotification", "GET", BUCKET_LIST, module="bucket_watch", support=_SERVED, required=("events",)),
+    _bucket("ListenNotification", "GET", BUCKET_LIST, module="extensions.watch", support=_SERVED, required=("events",)),
     # Anvil's own.
     _bucket(
-        "SearchObjects", "POST", BUCKET_LIST, "search", module="bucket_search", support=_SERVED, body=BodyKind.JSON
+        "SearchObjects", "POST", BUCKET_LIST, "search", module="extensions.search", support=_SERVED, body=BodyKind.JSON
     ),
     _bucket(
         "PutSearchIndex",
         "PUT",
         BUCKET_WRITE,
         "searchIndex",
-        module="bucket_index",
+        module="extensions.search_index",
         support=_SERVED,
         body=BodyKind.JSON,
     ),
-    _bucket("GetSearchIndex", "GET", BUCKET_READ, "searchIndex", module="bucket_index", support=_SERVED),
-    _bucket("DeleteSearchIndex", "DELETE", BUCKET_WRITE, "searchIndex", module="bucket_index", support=_SERVED),
+    _bucket("GetSearchIndex", "GET", BUCKET_READ, "searchIndex", module="extensions.search_index", support=_SERVED),
+    _bucket(
+        "DeleteSearchIndex", "DELETE", BUCKET_WRITE, "searchIndex", module="extensions.search_index", support=_SERVED
+    ),
     _bucket("ListMultipartUploads", "GET", BUCKET_LIST, "uploads", module="multipart_list", support=_SERVED),
     _bucket(
         "DeleteObjects",

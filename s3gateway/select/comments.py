@@ -10,7 +10,7 @@ import codecs
 import re
 from collections.abc import Iterable, Iterator
 
-from s3gateway.select.refusals import Refused
+from s3gateway.select.errors import Refused
 from s3gateway.select.selection import CsvInput
 
 

@@ -15,11 +15,11 @@ import duckdb
 from fsspec import AbstractFileSystem
 from sqlglot import exp
 
-from dataplane.forks.forking import keep_within
+from dataplane.runtime.sandbox.fork_loop import keep_within
+from s3gateway.select.channel import FrameKind, Link, Task
+from s3gateway.select.errors import Refused
 from s3gateway.select.expressions import Term, Translator, identifier
-from s3gateway.select.feed import Feed
-from s3gateway.select.link import FrameKind, Link, Task
-from s3gateway.select.refusals import Refused
+from s3gateway.select.object_input import Feed
 from s3gateway.select.rows import CsvRows, JsonRows
 from s3gateway.select.selection import CsvInput, CsvOutput, JsonInput, ParquetInput
 from s3gateway.select.statement import Statement, parse_statement

@@ -14,7 +14,7 @@ from typing import Final, Protocol
 from sqlglot import exp
 
 from s3gateway.select import timestamps
-from s3gateway.select.refusals import Refused
+from s3gateway.select.errors import Refused
 from s3gateway.select.statement import PathStep
 
 

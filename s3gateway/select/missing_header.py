@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from s3gateway.select.feed import first_record
-from s3gateway.select.refusals import Refused
+from s3gateway.select.errors import Refused
+from s3gateway.select.object_input import first_record
 from s3gateway.select.selection import CsvInput
 
 _DELIMITERS: Final = {",": "a comma", ";": "a semicolon", "\t": "a tab", "|": "|"}

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from importlib.util import find_spec
 from typing import Final
 
-from dataplane.budget import ByteBudget
-from dataplane.forks.nursery import Nursery
-from s3gateway.select.link import FRAME, LENGTH, PAIR, FrameKind, Task
+from dataplane.runtime.budget import ByteBudget
+from dataplane.runtime.sandbox.fork_server import Nursery
+from s3gateway.select.channel import FRAME, LENGTH, PAIR, FrameKind, Task
 from s3gateway.select.selection import Selection
 
 Read = Callable[[int, int], AsyncGenerator[bytes | memoryview, None]]
@@ -51,7 +51,7 @@ class Queries:
         self._places = ByteBudget(
             "queries", limits.parallel, max_waiting=limits.waiting, wait_seconds=limits.wait_seconds
         )
-        self._nursery = Nursery("s3gateway.select.nursery")
+        self._nursery = Nursery("s3gateway.select.fork_server")
 
     async def close(self) -> None:
         """Stop the fork server. Running queries exit when their requests end."""

@@ -14,7 +14,7 @@ from sqlglot.dialects.dialect import Dialect
 from sqlglot.errors import ParseError, TokenError
 from sqlglot.tokenizer_core import Token, TokenType
 
-from s3gateway.select.refusals import Refused
+from s3gateway.select.errors import Refused
 
 MAX_EXPRESSION_BYTES: Final = 256 << 10
 OBJECT_NAMES: Final = ("s3object", "stdin")

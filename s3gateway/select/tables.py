@@ -10,10 +10,10 @@ from typing import Any, Final, Protocol
 from duckdb import DuckDBPyConnection
 
 from s3gateway.select.comments import without_comments
+from s3gateway.select.errors import Refused
 from s3gateway.select.expressions import Columns, Kind, Term, identifier, text_literal
-from s3gateway.select.feed import Feed, first_record
 from s3gateway.select.missing_header import missing_header
-from s3gateway.select.refusals import Refused
+from s3gateway.select.object_input import Feed, first_record
 from s3gateway.select.selection import CsvInput, JsonInput
 from s3gateway.select.statement import EVERY, OBJECT_NAMES, PathStep, Statement
 

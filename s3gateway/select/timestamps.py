@@ -8,7 +8,7 @@ from __future__ import annotations
 from itertools import groupby, zip_longest
 from typing import Final
 
-from s3gateway.select.refusals import Refused
+from s3gateway.select.errors import Refused
 
 NOW: Final = "CAST(now() AS TIMESTAMP)"
 _PARTS: Final = ("year", "month", "day", "hour", "minute", "second")

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from dataplane.contracts import ObjectVersion, PartRecord
+from dataplane.contracts.values import ObjectVersion, PartRecord
 from s3gateway.http.errors import S3Error, invalid_argument
-from s3gateway.shapes.copying import write_checksum
+from s3gateway.shapes.copy_result import write_checksum
 from s3gateway.xml.writer import XmlWriter
 
 ATTRIBUTES: Final = frozenset(("ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"))

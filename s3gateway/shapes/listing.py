@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime
 
-from dataplane.contracts import Checksum, restored_at
-from dataplane.pages import ListedObject, ListedVersion, ObjectPage, VersionPage
+from dataplane.contracts.pages import ListedObject, ListedVersion, ObjectPage, VersionPage
+from dataplane.contracts.values import Checksum, restored_at
 from s3gateway.http.headers import iso_date, version_text, written_date
 from s3gateway.http.percent import encode_path
 from s3gateway.xml.writer import XmlWriter, escape

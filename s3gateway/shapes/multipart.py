@@ -6,14 +6,14 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Final
 
-from dataplane.contracts import Checksum, ChecksumAlgorithm, ChecksumType, CompletedPart, UploadRecord
-from dataplane.pages import PartPage, UploadPage
+from dataplane.contracts.pages import PartPage, UploadPage
+from dataplane.contracts.values import Checksum, ChecksumAlgorithm, ChecksumType, CompletedPart, UploadRecord
 from s3gateway.body.checksums import is_checksum_value
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.headers import written_date
 from s3gateway.http.percent import encode_path
 from s3gateway.shapes.buckets import write_owner
-from s3gateway.shapes.copying import write_checksum
+from s3gateway.shapes.copy_result import write_checksum
 from s3gateway.shapes.listing import ListingRequest, write_prefixes
 from s3gateway.xml.reader import Element
 from s3gateway.xml.writer import XmlWriter

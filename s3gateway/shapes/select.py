@@ -23,7 +23,7 @@ _MAX_DELIMITER_CHARACTERS: Final = 2
 
 
 def parse_selection(root: Element) -> Selection:
-    """Parse and validate a request. Raises MalformedXML or a more specific code from `s3gateway.select.refusals`."""
+    """Parse and validate a request. Raises MalformedXML or a more specific code from `s3gateway.select.errors`."""
     if root.name not in ("SelectObjectContentRequest", "SelectRequest"):
         raise S3Error("MalformedXML")
     expression = root.raw_text_of("Expression")

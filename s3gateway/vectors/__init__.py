@@ -1,1 +1,1 @@
-"""Implements the JSON protocol of S3 Vectors on top of `dataplane.metadata.vectors`."""
+"""Implements the JSON protocol of S3 Vectors on top of `dataplane.search.vectors`."""

@@ -16,13 +16,13 @@ from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
-from dataplane.contracts import BucketRecord, Principal
+from dataplane.contracts.tenant_limits import Quota, Quotas
+from dataplane.contracts.values import BucketRecord, Principal
 from dataplane.errors import DomainError, InvalidArgument, InvalidCredential, Unavailable
-from dataplane.metadata.vectors.store import VectorStore
 from dataplane.objects.store import ObjectStore
-from dataplane.tenant_limits import Quota, Quotas
+from dataplane.search.vectors.store import VectorStore
+from s3gateway.admission.body_buffer import read_whole
 from s3gateway.admission.inflight import Flight
-from s3gateway.admission.whole_body import read_whole
 from s3gateway.auth.authenticate import Authenticator
 from s3gateway.authorization.condition_values import request_values
 from s3gateway.authorization.context import RequestContext
@@ -33,9 +33,9 @@ from s3gateway.http.stream import RequestStream
 from s3gateway.routing.spec import Operation, Scope
 from s3gateway.settings import GatewaySettings
 from s3gateway.vectors.call import SERVICE, VectorCall
+from s3gateway.vectors.errors import refusal
 from s3gateway.vectors.operations import OPERATIONS
 from s3gateway.vectors.parameters import Parameters
-from s3gateway.vectors.refusals import refusal
 
 logger = logging.getLogger(__name__)
 

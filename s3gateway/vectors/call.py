@@ -16,10 +16,10 @@ from dataplane.access.policy.document import DENIES_ALL, Policy
 from dataplane.access.policy.identity import parse_service_policy, warned
 from dataplane.access.policy.patterns import Values
 from dataplane.access.policy.principals import caller_arn
-from dataplane.contracts import Principal
+from dataplane.contracts.values import Principal
 from dataplane.errors import AccessDenied, InvalidArgument, MalformedPolicy, NoSuchResource
-from dataplane.metadata.vectors.store import VectorStore
-from dataplane.metadata.vectors.values import VectorBucket, VectorIndex
+from dataplane.search.vectors.store import VectorStore
+from dataplane.search.vectors.values import VectorBucket, VectorIndex
 from s3gateway.vectors.parameters import Parameters, shown
 
 SERVICE: Final = "s3vectors"

@@ -10,8 +10,8 @@ from typing import Any, Final, TypeAlias
 
 from dataplane.access.policy.identity import parse_service_policy
 from dataplane.errors import InvalidArgument
-from dataplane.indexes.filters import EVERYTHING, parse_filter
-from dataplane.metadata.vectors.values import (
+from dataplane.search.model.filters import EVERYTHING, parse_filter
+from dataplane.search.vectors.values import (
     IndexDefinition,
     Metric,
     Mode,

@@ -13,8 +13,8 @@ from collections.abc import Mapping
 from typing import Any, Final, TypeVar
 
 from dataplane.errors import InvalidArgument
-from dataplane.indexes.filters import is_storable
-from dataplane.metadata.vectors.values import NewVector
+from dataplane.search.model.filters import is_storable
+from dataplane.search.vectors.values import NewVector
 
 MOST_METADATA_BYTES: Final = 40 << 10
 MOST_FILTERABLE_BYTES: Final = 2 << 10

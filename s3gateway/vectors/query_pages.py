@@ -13,9 +13,9 @@ from dataclasses import replace
 from typing import Final
 
 from dataplane.errors import InvalidArgument
-from dataplane.indexes.filters import is_storable
-from dataplane.metadata.vectors.store import VectorStore
-from dataplane.metadata.vectors.values import Nearest, Vector, VectorIndex
+from dataplane.search.model.filters import is_storable
+from dataplane.search.vectors.store import VectorStore
+from dataplane.search.vectors.values import Nearest, Vector, VectorIndex
 from s3gateway.vectors.parameters import shown
 
 PAGE_SIZE: Final = 1_000

@@ -9,8 +9,8 @@ import authzed.api.v1 as authzed
 import grpc
 import pytest
 
-from dataplane.authz.relationship import parse_relationship
 from dataplane.native.authz_messages import relationship_message
+from dataplane.relations.relationship import parse_relationship
 from tests.support.cluster.cluster import TENANT, Cluster, running_cluster
 from tests.support.cluster.member import Member
 

@@ -9,7 +9,7 @@ import pytest
 
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.request_signing import Credential
-from anvil_site.management.watch_client import Told, WatchRefused, follow
+from anvil_cli.s3.watch import Told, WatchRefused, follow
 from tests.support.requests.listen import listening
 from tests.support.s3_node import App, S3Node
 

@@ -26,7 +26,7 @@ KEY = f"notes/changeset-{DIGEST}"
 SYNC_WITH_SNAPSHOT = """
 import sys
 from anvil.personaldb.engine import sync
-from anvil_site.s3client.main import main
+from anvil_cli.main import main
 sync.SNAPSHOT_BYTES = 1
 sys.exit(main(["personaldb", "sync", sys.argv[1]]))
 """

@@ -21,8 +21,8 @@ from typing import Final
 
 import psycopg
 
-from dataplane.jobs.index_documents import LEASE
-from dataplane.metadata.indexes.changed_keys import NAME
+from dataplane.search.indexer.index_documents import LEASE
+from dataplane.search.postgres.changed_keys import NAME
 from tests.faults.crash_rounds import Report, store_paths
 from tests.faults.crash_targets import TARGETS, Target
 from tests.faults.mortal_node import MortalNode

@@ -10,7 +10,7 @@ import pytest
 
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.request_signing import Credential
-from anvil_site.management.watch_client import follow
+from anvil_cli.s3.watch import follow
 from tests.faults.crash_targets import Target, kill
 from tests.integration.node.conftest import Node
 from tests.support.waiting import wait_until

@@ -18,9 +18,9 @@ from typing import Any
 
 import pytest
 
-from anvil_site.s3client.part_plan import SMALL_BYTES
-from anvil_site.s3client.store import Store
-from anvil_site.s3client.transfers import relay
+from anvil_cli.s3.client import Store
+from anvil_cli.s3.part_plan import SMALL_BYTES
+from anvil_cli.transfers import object_copy
 from tests.support.doubles.aws_s3 import aws_s3
 from tests.support.programs.other_stores import OtherStore, garage, minio, seaweedfs
 from tests.support.programs.user_commands import Anvil, anvil, read_files, write_files
@@ -188,7 +188,7 @@ def test_an_object_that_changes_before_its_deletion_stays(
 def test_a_large_file_is_moved_through_a_store(
     anvil: Anvil, aws_mock: OtherStore, name: str, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(relay, "LARGEST_COPY_BYTES", SMALL_BYTES)  # so that the store copies in parts
+    monkeypatch.setattr(object_copy, "LARGEST_COPY_BYTES", SMALL_BYTES)  # so that the store copies in parts
     store: OtherStore = request.getfixturevalue(name)
     here, there = new_bucket(store), new_bucket(aws_mock)
     anvil.set(**store.environment())

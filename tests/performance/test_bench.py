@@ -16,14 +16,14 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from tests.performance.bench import __main__ as command
-from tests.performance.bench import comparison, listing, report
-from tests.performance.bench.cells import Bench, Body, Cell, Limits, Sample
-from tests.performance.bench.loadgen import Driver, Outcome, Request, binary
-from tests.performance.bench.peers import PEERS, PeerMissing, running_peer
-from tests.performance.bench.process_cost import listeners, measure
-from tests.performance.bench.signing import EMPTY_SHA256, Signer, quote_path, quote_query
-from tests.performance.bench.target import Target
+from benchmarks.bench import __main__ as command
+from benchmarks.bench import comparison, listing, report
+from benchmarks.bench.cells import Bench, Body, Cell, Limits, Sample
+from benchmarks.bench.loadgen import Driver, Outcome, Request, binary
+from benchmarks.bench.peers import PEERS, PeerMissing, running_peer
+from benchmarks.bench.process_cost import listeners, measure
+from benchmarks.bench.signing import EMPTY_SHA256, Signer, quote_path, quote_query
+from benchmarks.bench.target import Target
 from tests.support.node_process import ROOT, free_ports
 
 REPLIES = {

@@ -38,7 +38,7 @@ SCENARIOS = {
 def test_every_cell_is_measured_without_errors(tmp_path: Path) -> None:
     output = tmp_path / "result.md"
     finished = subprocess.run(
-        [sys.executable, "-m", "tests.performance.bench", *SHORT, "--output", str(output)],
+        [sys.executable, "-m", "benchmarks.bench", *SHORT, "--output", str(output)],
         cwd=ROOT,
         stdin=subprocess.DEVNULL,
         capture_output=True,

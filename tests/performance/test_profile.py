@@ -7,8 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.performance.bench.process_cost import by_process
-from tests.performance.profile.samples import injected, sampling
+from benchmarks.bench.process_cost import by_process
+from benchmarks.profile.samples import injected, sampling
 from tests.support.node_process import ROOT
 from tests.support.waiting import wait_until
 

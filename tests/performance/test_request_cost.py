@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.performance.request_cost import recorded
-from tests.performance.request_cost.measure import Cost, measure
+from benchmarks.request_cost import recorded
+from benchmarks.request_cost.measure import Cost, measure
 from tests.support.postgres import Databases
 
 

@@ -7,7 +7,7 @@ import random
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dataplane.transport.byte_intake import READ_AHEAD_BYTES, ByteIntake
+from dataplane.transport.peers.receive_buffer import READ_AHEAD_BYTES, ByteIntake
 
 SIZES = st.one_of(
     st.integers(0, 64),

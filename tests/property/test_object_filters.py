@@ -12,14 +12,14 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import HealthCheck, given, settings
 
-from dataplane.contracts import ObjectAttributes, ObjectHeaders, ObjectVersion
-from dataplane.indexes.filters import AnyOf, Condition, Filter, Operator, parse_filter
-from dataplane.metadata.indexes.document_search import Bounds
+from dataplane.contracts.values import ObjectAttributes, ObjectHeaders, ObjectVersion
 from dataplane.metadata.listings.key_ranges import KeyRange
 from dataplane.metadata.store import MetadataStore
+from dataplane.search.model.filters import AnyOf, Condition, Filter, Operator, parse_filter
+from dataplane.search.paging import Reader
+from dataplane.search.postgres.document_search import Bounds
 from dataplane.search.query import Query, parse_query
-from dataplane.search.searches import Searches
-from dataplane.search.walks import Reader
+from dataplane.search.service import Searches
 from tests.support.metadata import make_bucket, make_inline
 from tests.support.postgres import Databases
 

@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 import hypothesis.strategies as st
 from hypothesis import given, settings
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.pages import ListedObject, ObjectPage
+from dataplane.contracts.values import BucketRecord
 from dataplane.objects.partial_listing import Visible, list_visible
-from dataplane.pages import ListedObject, ObjectPage
 
 BUCKET = BucketRecord(1, "photos", 1, "acme", "us-east-1", datetime(2026, 1, 1, tzinfo=UTC))
 KEYS = st.text("/ab-", min_size=1, max_size=6)

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from dataplane.access.actions import OBJECT_LIST
-from dataplane.authz.bucket_schema import BUCKET, FOLDER, LIST, OBJECT, object_id, subject_of, things_of
-from dataplane.contracts import Principal
+from dataplane.contracts.pages import ObjectPage
+from dataplane.contracts.values import Principal
 from dataplane.objects.partial_listing import Visible, list_visible
-from dataplane.pages import ObjectPage
+from dataplane.relations.bucket_schema import BUCKET, FOLDER, LIST, OBJECT, object_id, subject_of, things_of
 from s3gateway.authorization.relationships import Related
 from tests.property.test_partial_listing import BUCKET as PHOTOS
 from tests.property.test_partial_listing import Keys

@@ -13,20 +13,20 @@ from typing import Any
 import pytest
 
 from dataplane.access.policy.scope import KeyScope
-from dataplane.contracts import BucketRecord, ObjectAttributes, ObjectVersion
-from dataplane.indexes import lexemes, passages
-from dataplane.indexes.definition import IndexDefinition
-from dataplane.indexes.field_values import FieldKind
-from dataplane.jobs.index_documents import LEASE, IndexDocuments
-from dataplane.metadata.indexes.document_search import Bounds
+from dataplane.contracts.values import BucketRecord, ObjectAttributes, ObjectVersion
 from dataplane.metadata.listings.key_ranges import KeyRange, Ranges, united, without
 from dataplane.metadata.store import MetadataStore
-from dataplane.search.opensearch_client import OpenSearch
-from dataplane.search.opensearch_words import OpenSearchWords
+from dataplane.search.backend import DatabaseWords, WordStore
+from dataplane.search.indexer.index_documents import LEASE, IndexDocuments
+from dataplane.search.model import lexemes, passages
+from dataplane.search.model.definition import IndexDefinition
+from dataplane.search.model.field_values import FieldKind
+from dataplane.search.opensearch.client import OpenSearch
+from dataplane.search.opensearch.index import OpenSearchWords
+from dataplane.search.paging import Reader
+from dataplane.search.postgres.document_search import Bounds
 from dataplane.search.query import parse_query
-from dataplane.search.searches import Searches
-from dataplane.search.walks import Reader
-from dataplane.search.word_store import DatabaseWords, WordStore
+from dataplane.search.service import Searches
 from tests.support.indexed_bucket import InlineObjects
 from tests.support.metadata import make_bucket, make_inline, take_lease
 from tests.support.postgres import Databases

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from s3gateway.select.comments import without_comments
-from s3gateway.select.refusals import Refused
+from s3gateway.select.errors import Refused
 from s3gateway.select.selection import CsvInput
 
 texts = st.text('a#"\\,§ \n', max_size=5)

@@ -16,7 +16,7 @@ import pytest
 from dataplane.metadata.journal.change_order import Look
 from dataplane.watch import feed
 from dataplane.watch.errors import WatchCursorExpired
-from dataplane.watch.wanted import Wanted
+from dataplane.watch.filters import Wanted
 from dataplane.watch.watches import Watches
 from tests.support.doubles.memory_journal import BUCKETS, MemoryJournal
 

@@ -7,11 +7,11 @@ from collections.abc import AsyncIterator, Sequence
 
 import pytest
 
-from dataplane.indexes import lexemes, passages
-from dataplane.metadata.indexes.document_search import Bounds
 from dataplane.metadata.store import MetadataStore
-from dataplane.search.opensearch_client import OpenSearch
-from dataplane.search.opensearch_words import OpenSearchWords
+from dataplane.search.model import lexemes, passages
+from dataplane.search.opensearch.client import OpenSearch
+from dataplane.search.opensearch.index import OpenSearchWords
+from dataplane.search.postgres.document_search import Bounds
 from tests.support.indexed_bucket import IndexedBucket
 from tests.support.postgres import Databases
 from tests.support.programs.open_search import CREDENTIALS, open_search

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.soak.judge import FEWEST_POINTS, Point, Rule, after_warm_up, judge, judge_all, shown, theil_sen
+from benchmarks.soak.judge import FEWEST_POINTS, Point, Rule, after_warm_up, judge, judge_all, shown, theil_sen
 
 MIB = 1 << 20
 RULE = Rule(0.05, MIB, "B")

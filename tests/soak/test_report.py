@@ -8,11 +8,11 @@ from xml.etree import ElementTree
 
 import pytest
 
-from tests.soak import recording
-from tests.soak.judge import WARM_UP_SHARE, Point
-from tests.soak.plot import COLOURS, MOST_POINTS, Panel, draw, rounded_up, thinned
-from tests.soak.recording import Recording, series_of
-from tests.soak.report import LEDGER_GRAIN, LEDGERS, RULES, Result, panels, series_with_load
+from benchmarks.soak import recording
+from benchmarks.soak.judge import WARM_UP_SHARE, Point
+from benchmarks.soak.plot import COLOURS, MOST_POINTS, Panel, draw, rounded_up, thinned
+from benchmarks.soak.recording import Recording, series_of
+from benchmarks.soak.report import LEDGER_GRAIN, LEDGERS, RULES, Result, panels, series_with_load
 
 SVG = "{http://www.w3.org/2000/svg}"
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.soak.run import alarms, has_short_periods, log_problems
-from tests.soak.sampling import (
+from benchmarks.soak.run import alarms, has_short_periods, log_problems
+from benchmarks.soak.sampling import (
     COUNTERS,
     FALSE_ALARMS,
     SCRUBBED,

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.soak.judge import judge_all
-from tests.soak.recording import load, series_of
-from tests.soak.report import RULES, Result, totals
-from tests.soak.run import Plan, soak
+from benchmarks.soak.judge import judge_all
+from benchmarks.soak.recording import load, series_of
+from benchmarks.soak.report import RULES, Result, totals
+from benchmarks.soak.run import Plan, soak
 
 USERS, PER_SECOND = 4, 25.0
 

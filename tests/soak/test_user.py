@@ -8,9 +8,9 @@ from collections.abc import Callable, Mapping
 
 import pytest
 
-from tests.soak.load import Tally, percentile
-from tests.soak.s3_client import Answer, Bytes
-from tests.soak.user import MAX_VERSIONS, PLAIN, VERSIONED, Material, User, WrongAnswer
+from benchmarks.soak.load import Tally, percentile
+from benchmarks.soak.s3_client import Answer, Bytes
+from benchmarks.soak.user import MAX_VERSIONS, PLAIN, VERSIONED, Material, User, WrongAnswer
 
 MATERIAL = Material(1)
 

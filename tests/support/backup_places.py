@@ -8,8 +8,8 @@ from pathlib import Path
 from uuid import UUID
 
 from anvil_site.backup.manifest import Manifest, blob_file, folder_of, write_manifest
-from anvil_site.backup.packed_files import PackedFile
-from anvil_site.backup.target import Target, read_file, write_file
+from anvil_site.backup.targets.base import Target, read_file, write_file
+from anvil_site.backup.targets.packed_files import PackedFile
 
 
 def blob_id(number: int) -> str:

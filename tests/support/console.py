@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 
-from anvil_site.management.explanation import explain
+from anvil_site.explain.explanation import explain
 from control import deployment
 from control.deployment import Deployment, RegionalSide
 from control.models import AdminUser, Role, Tenant

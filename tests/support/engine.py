@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from dataplane.contracts import Checksum, ObjectVersion, StoreRecord
+from dataplane.contracts.values import Checksum, ObjectVersion, StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.objects.metadata_port import Metadata
@@ -17,8 +17,8 @@ from dataplane.objects.store import ObjectStore
 from dataplane.ports import Digest
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.identity import prepare_store
-from dataplane.shards.placing import WriteSettings
 from dataplane.shards.reader import ShardReader
+from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
 from dataplane.transport.local import LocalLimits, LocalTransport
 

@@ -13,8 +13,8 @@ import uvicorn
 from starlette.responses import Response
 from uvicorn.server import ServerState
 
-from anvil_site.listener.grpc_server import Service, start_grpc
-from anvil_site.listener.protocol import mux_protocol
+from anvil_http.grpc.server import Service, start_grpc
+from anvil_http.multiplexer import mux_protocol
 from dataplane.native.interceptors import native_interceptors
 from tests.support.waiting import until
 

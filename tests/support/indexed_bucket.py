@@ -7,16 +7,16 @@ from contextlib import aclosing
 from typing import Any
 
 from dataplane.access.policy.scope import KeyScope
-from dataplane.contracts import ObjectVersion
-from dataplane.indexes.definition import parse_definition
-from dataplane.jobs.index_documents import LEASE, IndexDocuments
-from dataplane.metadata.indexes.document_search import BOUNDS, Bounds
+from dataplane.contracts.values import ObjectVersion
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
 from dataplane.metadata.store import MetadataStore
+from dataplane.search.backend import WordStore
+from dataplane.search.indexer.index_documents import LEASE, IndexDocuments
+from dataplane.search.model.definition import parse_definition
+from dataplane.search.paging import Reader
+from dataplane.search.postgres.document_search import BOUNDS, Bounds
 from dataplane.search.query import parse_query
-from dataplane.search.searches import Page, Searches
-from dataplane.search.walks import Reader
-from dataplane.search.word_store import WordStore
+from dataplane.search.service import Page, Searches
 from tests.support.metadata import make_bucket, make_inline, take_lease
 
 

@@ -20,9 +20,9 @@ import uvicorn
 import uvloop
 from starlette.types import Receive, Scope, Send
 
-from anvil_site.listener.grpc_server import GrpcServer, Service, start_grpc
-from anvil_site.listener.limits import Limits
-from anvil_site.listener.protocol import mux_protocol
+from anvil_http.grpc.server import GrpcServer, Service, start_grpc
+from anvil_http.limits import Limits
+from anvil_http.multiplexer import mux_protocol
 from tests.support.waiting import wait_until
 
 

@@ -11,7 +11,7 @@ from typing import Any
 
 import psycopg
 
-from dataplane.contracts import (
+from dataplane.contracts.values import (
     BlobRecord,
     BucketRecord,
     Encryption,
@@ -22,7 +22,7 @@ from dataplane.contracts import (
     Profile,
     Versioning,
 )
-from dataplane.leases.state import HeldLease
+from dataplane.tasks.lease_state import HeldLease
 
 _bucket_ids = itertools.count(1000)
 

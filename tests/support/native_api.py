@@ -11,8 +11,7 @@ from typing import Any
 import grpc
 import pytest
 
-from dataplane.clock import SYSTEM_CLOCK
-from dataplane.contracts import DocumentKind, Grant
+from dataplane.contracts.values import DocumentKind, Grant
 from dataplane.native.services import NativeService, native_services
 from dataplane.native.v1 import (
     auth_pb2_grpc,
@@ -25,6 +24,7 @@ from dataplane.native.v1 import (
     uploads_pb2_grpc,
     watch_pb2_grpc,
 )
+from dataplane.runtime.clock import SYSTEM_CLOCK
 from dataplane.watch.watches import Watches
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import EVERYTHING, MemoryDirectory

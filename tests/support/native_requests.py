@@ -11,7 +11,7 @@ from google.protobuf.descriptor import FieldDescriptor, MethodDescriptor
 from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
 
-from anvil_site.listener.grpc_direct import Servicers
+from anvil_http.grpc.calls import Servicers
 from dataplane.errors import DomainError
 from dataplane.native.services import NativeService
 from dataplane.native.v1 import (

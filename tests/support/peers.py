@@ -14,19 +14,19 @@ from typing import Any, cast
 
 import uvicorn
 
-from anvil_site.listener.limits import Limits
-from anvil_site.listener.protocol import mux_protocol
-from dataplane.clock import SYSTEM_CLOCK, Clock
-from dataplane.contracts import Peer, StoreCondition, StoreRecord
+from anvil_http.limits import Limits
+from anvil_http.multiplexer import mux_protocol
+from dataplane.contracts.values import Peer, StoreCondition, StoreRecord
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.identity import prepare_store
 from dataplane.transport.local import LocalLimits, LocalTransport
-from dataplane.transport.peer_link import PeerSession
-from dataplane.transport.peer_proof import PeerKeys
-from dataplane.transport.peer_server import PeerServer
-from dataplane.transport.peer_talks import Talk
+from dataplane.transport.peers.auth import PeerKeys
+from dataplane.transport.peers.exchange import Talk
+from dataplane.transport.peers.link import PeerSession
+from dataplane.transport.peers.replay_cache import SeenNonces, create_nonce_table
+from dataplane.transport.peers.server import PeerServer
 from dataplane.transport.region import RegionTransport
-from dataplane.transport.seen_nonces import SeenNonces, create_nonce_table
 from tests.support.waiting import until
 
 SECRET = "a secret of the tests"

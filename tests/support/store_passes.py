@@ -12,9 +12,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from uuid import UUID
 
-from dataplane.clock import Clock
-from dataplane.contracts import BlobRecord, BucketRecord, NewVersion, ObjectAttributes, RepairReason
-from dataplane.jobs.leased import LeaseKeeper
+from dataplane.contracts.values import BlobRecord, BucketRecord, NewVersion, ObjectAttributes, RepairReason
 from dataplane.jobs.scans.losses import LossSweep
 from dataplane.jobs.scans.orphans import OrphanSweep
 from dataplane.jobs.scans.passes import PassState
@@ -24,6 +22,8 @@ from dataplane.metadata.redundancy.sweep_rows import HealingRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.objects.settings import ObjectSettings
+from dataplane.runtime.clock import Clock
+from dataplane.tasks.leased import LeaseKeeper
 from tests.support.crashes.damage import write_blob
 from tests.support.engine import Engine, MemoryBody, running_engine
 from tests.support.metadata import make_bucket

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 import yaml
 
-from anvil_site.telemetry import NODE_METRICS
-from dataplane.metrics import DEFINITIONS
+from anvil_site.observability.metrics_endpoint import NODE_METRICS
+from dataplane.telemetry.metrics import DEFINITIONS
 from tests.support.programs.dashboard import Query, dashboard, queries
 from tests.tidy.test_alerts import rules
 

@@ -19,10 +19,10 @@ from h2.errors import ErrorCodes
 from anvil_site.cli import translate
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import OPTIONS
-from anvil_site.telemetry import NODE_METRICS
+from anvil_site.observability.metrics_endpoint import NODE_METRICS
 from dataplane.access.acl import Permission
-from dataplane.contracts import STORAGE_CLASSES
-from dataplane.metrics import DEFINITIONS
+from dataplane.contracts.values import STORAGE_CLASSES
+from dataplane.telemetry.metrics import DEFINITIONS
 from docs.generator.commands import own_commands
 from tests.tidy import repository
 
@@ -165,7 +165,7 @@ def test_scripts_can_be_run() -> None:
 
 def test_metrics_in_documents_exist() -> None:
     measured = {metric.name for metric in (*DEFINITIONS, *NODE_METRICS)}
-    known = measured | {"anvil_serve", "anvil_site", "anvil_store", "anvil_global", "anvil_regional"}
+    known = measured | {*repository.PACKAGES, "anvil_serve", "anvil_store", "anvil_global", "anvil_regional"}
     pages = (*prose(), Path("docs/reference/metrics.md"))
     named = {name for path in pages for name in re.findall(r"\banvil_[a-z0-9_]+", repository.text(path))}
     assert any(name.endswith("_total") for name in named)

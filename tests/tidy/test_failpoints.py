@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ast
 
-from dataplane.failpoints import FAILPOINTS
+from dataplane.runtime.failpoints import FAILPOINTS
 from tests.faults.kill_cases import covered
 from tests.tidy import repository
 

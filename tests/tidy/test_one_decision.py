@@ -16,11 +16,11 @@ EVALUATING_METHODS = {
 EVALUATING_FUNCTIONS = {"matches", "covers_action", "covers_resource", "reaches_below", "reach", "bucket_permission"}
 EXCEPTIONS = {
     # These only list the grants and statements that apply to a request. The decision is the gateway's.
-    ("anvil_site/management/explanation.py", "matches"),
-    ("anvil_site/management/explanation.py", "applies"),
-    ("anvil_site/management/explanation.py", "principal.grants"),
+    ("anvil_site/explain/explanation.py", "matches"),
+    ("anvil_site/explain/explanation.py", "applies"),
+    ("anvil_site/explain/explanation.py", "principal.grants"),
     # Token scopes are cut to the app's grants.
-    ("dataplane/native/callers.py", "principal.grants"),
+    ("dataplane/native/authentication.py", "principal.grants"),
     ("dataplane/native/servicers/auth.py", "principal.grants"),
     # A relationship is added to the caller's grants before the decision.
     ("s3gateway/authorization/stages.py", "principal.grants"),

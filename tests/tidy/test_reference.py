@@ -11,8 +11,8 @@ import pytest
 from django.core.management import call_command, get_commands
 
 from anvil_site.configuration.options import OPTIONS
-from anvil_site.telemetry import NODE_METRICS
-from dataplane.metrics import DEFINITIONS
+from anvil_site.observability.metrics_endpoint import NODE_METRICS
+from dataplane.telemetry.metrics import DEFINITIONS
 from docs.generator.__main__ import REFERENCE, pages
 from docs.generator.commands import own_commands
 from docs.generator.interfaces import unplaced

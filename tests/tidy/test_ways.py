@@ -16,7 +16,7 @@ from tests.support.node_process import ROOT
 from tests.support.ways.all_ways import EXEMPT_JOBS, NO_WAYS, WAYS
 
 _CONFIGURING = ("bucket:create", "bucket:delete", "bucket:read", "bucket:write")
-_AUTHORIZING = ("s3gateway.", "dataplane.native.", "anvil_site.node.worker", "anvil_site.node.delegation")
+_AUTHORIZING = ("s3gateway.", "dataplane.native.", "anvil_site.roles.worker", "anvil_site.node.delegation")
 """The two APIs, and the modules that hand the engine to them."""
 _ENGINE = ("dataplane.metadata.", "anvil_site.node.engine")
 

@@ -10,7 +10,7 @@ import psycopg
 import pytest
 
 from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
-from dataplane.metadata.indexes.format_fence import FORMAT_1_LEASE
+from dataplane.search.postgres.format_fence import FORMAT_1_LEASE
 from tests.support.node_process import RunningNode, running_node
 from tests.support.s3_node import App
 from tests.support.text_search import keys, make_index, wait_for_index, wait_until_fresh

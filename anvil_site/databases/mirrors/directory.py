@@ -20,7 +20,7 @@ from typing import BinaryIO
 import xxhash
 
 from anvil_site.databases.mirrors import wal
-from dataplane.failpoints import hit
+from dataplane.runtime.failpoints import hit
 from dataplane.shards.durable_directory import sync_directory
 
 MIRROR_DIRECTORY = "mirror"

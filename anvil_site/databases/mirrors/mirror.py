@@ -23,8 +23,8 @@ from anvil_site.databases.mirrors.primary import Primary, Progress, SlotProgress
 from anvil_site.databases.mirrors.programs import Program, ProgramFailed
 from anvil_site.databases.mirrors.status import MirrorState, MirrorStatus
 from anvil_site.drive_calls import DriveTimeout, describe, on_drive
-from dataplane.drive_thread import start_drive_call
 from dataplane.runtime.backoff import Backoff
+from dataplane.runtime.drive_thread import start_drive_call
 
 MIN_WAL_BYTES = 128 << 20
 """A new base backup is taken when the WAL since the last one exceeds both this and the size of that backup."""

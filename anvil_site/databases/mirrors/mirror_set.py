@@ -24,12 +24,12 @@ from anvil_site.databases.mirrors.placement import Placement
 from anvil_site.databases.mirrors.primary import Primary, PrimaryDamaged, Progress
 from anvil_site.databases.mirrors.primary_check import PrimaryCheck
 from anvil_site.databases.mirrors.status import DatabaseStatus
-from anvil_site.databases.written_log import WrittenLog
+from anvil_site.databases.wal_activity import WrittenLog
 from anvil_site.drive_calls import describe, on_drive
-from anvil_site.layout import Layout
-from dataplane.drive_thread import start_drive_call
-from dataplane.failpoints import hit
+from anvil_site.storage_layout import Layout
 from dataplane.runtime.backoff import Backoff
+from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.failpoints import hit
 
 logger = logging.getLogger(__name__)
 

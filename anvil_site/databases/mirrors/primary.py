@@ -16,7 +16,7 @@ from psycopg import sql
 from anvil_site.databases.mirrors.directory import BaseBackup, MirrorDirectory
 from anvil_site.databases.mirrors.programs import Program, ProgramFailed
 from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres
-from anvil_site.node.start.durable_files import write_private
+from anvil_site.durable_files import write_private
 
 SLOT_PREFIX = "anvil_mirror_"
 _CONFIGURATION_FILE = "mirrors.conf"

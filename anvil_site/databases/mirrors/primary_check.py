@@ -10,7 +10,7 @@ import psycopg
 
 from anvil_site.databases.mirrors.primary import Primary, PrimaryDamaged, reports_damage
 from anvil_site.databases.mirrors.programs import ProgramFailed
-from dataplane.drive_thread import start_drive_call
+from dataplane.runtime.drive_thread import start_drive_call
 
 logger = logging.getLogger(__name__)
 

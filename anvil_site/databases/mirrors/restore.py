@@ -14,7 +14,7 @@ from anvil_site.child_process import unprivileged_account
 from anvil_site.databases.mirrors import wal
 from anvil_site.databases.mirrors.directory import BaseBackup, MirrorDamaged, MirrorDirectory
 from anvil_site.databases.postgres import EmbeddedPostgres
-from dataplane.failpoints import hit
+from dataplane.runtime.failpoints import hit
 
 _SLACK_BYTES = 64 << 20
 """The space reserved for the first checkpoint and the next WAL segments."""

@@ -6,7 +6,7 @@ import dataclasses
 import json
 from typing import Literal
 
-from anvil_site.layout import Layout
+from anvil_site.storage_layout import Layout
 
 MirrorState = Literal["current", "building", "behind"]
 """The state of a mirror.

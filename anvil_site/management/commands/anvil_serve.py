@@ -7,7 +7,7 @@ import sys
 from argparse import ArgumentParser
 from typing import Any
 
-from anvil_site.configuration.option_rows import BadOptions
+from anvil_site.configuration.option_definition import BadOptions
 from anvil_site.configuration.option_sources import add_flags, environment_with_flags, load_options
 from control.management.command import AnvilCommand
 
@@ -29,7 +29,7 @@ class Command(AnvilCommand):
         add_flags(parser)
 
     def handle(self, *_: Any, **flags: Any) -> None:
-        from anvil_site.node.supervisor import Supervisor
+        from anvil_site.roles.supervisor import Supervisor
 
         environ = environment_with_flags(os.environ, flags)
         try:

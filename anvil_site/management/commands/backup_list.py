@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 from typing import Any, Final
 
-from anvil_site.backup.target import BackupFailed, Target
+from anvil_site.backup.targets.base import BackupFailed, Target
 from anvil_site.management.backup_command import BackupCommand, place_of, target_of
 from control.management.output import FAILED
 

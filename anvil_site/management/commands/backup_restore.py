@@ -11,7 +11,7 @@ from django.core.management.base import CommandError
 
 from anvil_site.backup.manifest import Manifest, chosen
 from anvil_site.backup.progress import Progress
-from anvil_site.backup.target import Target
+from anvil_site.backup.targets.base import Target
 from anvil_site.management.backup_command import BackupCommand, add_backup, run_with_progress, target_of
 from control.management.output import FAILED, USAGE, printable
 
@@ -72,10 +72,10 @@ class Command(BackupCommand):
             sys.exit(FAILED)
 
     def _restore_bucket(self, options: Options, target: Target, manifest: Manifest, given: dict[str, Any]) -> bool:
-        from anvil_site.backup.bucket_objects import Report
-        from anvil_site.backup.bucket_rows import BucketRequest
-        from anvil_site.backup.one_bucket import BucketRestore
-        from anvil_site.management.node_here import node_here
+        from anvil_site.backup.bucket.objects import Report
+        from anvil_site.backup.bucket.restore import BucketRestore
+        from anvil_site.backup.bucket.rows import BucketRequest
+        from anvil_site.management.local_node import node_here
 
         progress, report = Progress(), Report(self.stderr.write)
         request = BucketRequest(given["bucket"], self.origin(given), **{name: given[name] for name in _OF_A_BUCKET})
@@ -107,7 +107,7 @@ class Command(BackupCommand):
     def _restore_all(self, options: Options, target: Target, manifest: Manifest, given: dict[str, Any]) -> bool:
         from anvil_site.backup.paused_work import advice, paused_work
         from anvil_site.backup.restore import Request, restore
-        from anvil_site.management.node_here import node_here
+        from anvil_site.management.local_node import node_here
 
         progress, request = Progress(), Request(self.origin(given), given["region_only"], given["without_pgvector"])
         losses = run_with_progress(restore(options, node_here(), target, manifest, progress, request=request), progress)

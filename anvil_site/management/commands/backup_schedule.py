@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from django.core.management.base import CommandError
 
-from anvil_site.backup.target import BackupFailed
+from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.management.backup_command import BackupCommand, add_adopt, place_of
-from control.backup_place import BackupPlace
+from control.backup_destination import BackupPlace
 from control.management.arguments import limit
 from control.management.output import USAGE
 
@@ -54,7 +54,7 @@ class Command(BackupCommand):
         from anvil_site.configuration.option_sources import load_options
         from control.deployment import installed
         from control.models import Region
-        from control.services.repair import backup_schedules
+        from control.services import backup_schedules
 
         options = load_options(os.environ)
         region, text, origin = Region.objects.get(name=options.region), given["target"], self.origin(given)
@@ -92,7 +92,7 @@ class Command(BackupCommand):
     def _check_owner(self, options: Options, place: BackupPlace, *, adopt: bool) -> None:
         from anvil_site.backup.deployment import Deployment
         from anvil_site.backup.ownership import ForeignPlaceError, claim, require_usable
-        from anvil_site.backup.places import target_at
+        from anvil_site.backup.targets.locations import target_at
 
         target, deployment = target_at(place), Deployment.of(options)
         if adopt:
@@ -107,7 +107,7 @@ class Command(BackupCommand):
 
 
 def _node_id() -> str:
-    from anvil_site.management.node_here import node_here
+    from anvil_site.management.local_node import node_here
 
     return node_here().node_id
 

@@ -15,11 +15,11 @@ from django.db import DatabaseError, InterfaceError
 
 from anvil_site import __version__
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.databases.database_access import install_deployment, open_databases, point_django_at, urls_by_alias
-from anvil_site.management.node_here import local_url, node_here
+from anvil_site.management.local_node import local_url, node_here
 from anvil_site.node.cluster.membership_feed import feed_path, look
+from anvil_site.node.database_access import install_deployment, open_databases, point_django_at, urls_by_alias
 from anvil_site.node.processes.running_node import RunningNode
-from anvil_site.process_statistics import age_seconds
+from anvil_site.observability.process_statistics import age_seconds
 from control.management.output import FAILED, ControlCommand, printable
 from control.sizes import in_units
 from gossip.view import SeenMember, View

@@ -8,7 +8,7 @@ import sys
 from argparse import ArgumentParser
 from typing import Any
 
-from anvil_site.configuration.option_rows import BadOptions, Option
+from anvil_site.configuration.option_definition import BadOptions, Option
 from anvil_site.configuration.option_sources import load_options, text_of
 from anvil_site.configuration.options import OPTIONS, Options
 from control.management.command import AnvilCommand

@@ -26,7 +26,7 @@ class Command(ControlCommand):
         parser.add_argument("--log", type=Path, help="the node's log, of which the last 16 MiB are added")
 
     def run(self, **given: Any) -> None:
-        from anvil_site.management.debug_facts import facts
+        from anvil_site.management.diagnostics import facts
 
         path = Path(given["file"] or f"anvil-debug-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}.tar.gz")
         try:

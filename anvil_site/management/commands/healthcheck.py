@@ -9,7 +9,7 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from anvil_site.management.node_here import local_url, open_directly
+from anvil_site.management.local_node import local_url, open_directly
 from control.management.command import AnvilCommand
 
 _TIMEOUT_SECONDS = 5.0

@@ -10,12 +10,12 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from anvil.s3.failures import FAILED, CommandFailed, UsageMistaken
-from anvil_site.importing.buckets import SKIPPABLE, import_bucket, report_deleted_buckets
-from anvil_site.importing.context import Options
-from anvil_site.s3client.output import Output
-from anvil_site.s3client.session import Session
-from anvil_site.s3client.store import Place
+from anvil.s3.errors import FAILED, CommandFailed, UsageMistaken
+from anvil_cli.output import Output
+from anvil_cli.s3.client import Place
+from anvil_cli.s3_import.buckets import SKIPPABLE, import_bucket, report_deleted_buckets
+from anvil_cli.s3_import.context import Options
+from anvil_cli.session import Session
 from control.management.command import AnvilCommand
 
 

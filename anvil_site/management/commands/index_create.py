@@ -5,9 +5,9 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
-from anvil_site.management.s3_requests import ask, bucket_and_prefix, caller_of_environment
+from anvil_site.s3_requests import ask, bucket_and_prefix, caller_of_environment
 from control.management.command import AnvilCommand
-from dataplane.indexes.languages import DEFAULT_LANGUAGE, LANGUAGES
+from dataplane.search.model.languages import DEFAULT_LANGUAGE, LANGUAGES
 
 
 class Command(AnvilCommand):

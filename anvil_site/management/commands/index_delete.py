@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
-from anvil_site.management.s3_requests import ask, bucket_and_prefix, caller_of_environment
+from anvil_site.s3_requests import ask, bucket_and_prefix, caller_of_environment
 from control.management.command import AnvilCommand
 
 

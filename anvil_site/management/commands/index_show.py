@@ -6,9 +6,9 @@ import json
 from argparse import ArgumentParser
 from typing import Any
 
-from anvil_site.management.s3_requests import ask, bucket_and_prefix, caller_of_environment
+from anvil_site.s3_requests import ask, bucket_and_prefix, caller_of_environment
 from control.management.command import AnvilCommand
-from dataplane.indexes.texts import Reason
+from dataplane.search.model.texts import Reason
 
 
 class Command(AnvilCommand):

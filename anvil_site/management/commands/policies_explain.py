@@ -28,7 +28,7 @@ class Command(ControlCommand):
         parser.add_argument("--with-policy", type=Path, metavar="FILE", help="try an IAM policy as if it were attached")
 
     def run(self, **options: Any) -> None:
-        from anvil_site.management.explanation import explain
+        from anvil_site.explain.explanation import explain
         from control.explanations import AccessQuestion
         from control.iam.keys import TEMPORARY_KEY
         from control.services.lookup import credential_of

@@ -47,14 +47,14 @@ class Command(ControlCommand):
     def run(self, **given: Any) -> None:
         import psycopg
 
-        from anvil_site.backup.target import BackupFailed
-        from anvil_site.configuration.option_rows import BadOptions
+        from anvil_site.backup.targets.base import BackupFailed
+        from anvil_site.configuration.option_definition import BadOptions
         from anvil_site.configuration.option_sources import load_options
-        from anvil_site.databases.database_access import NothingThere
-        from anvil_site.databases.given_databases import UnfitDatabase
+        from anvil_site.databases.external_checks import UnfitDatabase
         from anvil_site.databases.postgres import EmbeddedPostgresError
-        from anvil_site.layout import StorageError
+        from anvil_site.node.database_access import NothingThere
         from anvil_site.snapshots.local_files import find_stores
+        from anvil_site.storage_layout import StorageError
 
         try:
             options = load_options(os.environ)
@@ -82,8 +82,8 @@ class Command(ControlCommand):
     def _list_snapshots(self, stores: Sequence[StorePath]) -> None:
         from anvil_site.snapshots.descriptor import Descriptor
         from anvil_site.snapshots.layout import snapshot_name
-        from anvil_site.snapshots.reading import LocalShardFiles
-        from anvil_site.snapshots.recovery.choice import descriptors
+        from anvil_site.snapshots.reader import LocalShardFiles
+        from anvil_site.snapshots.recovery.selection import descriptors
 
         files = LocalShardFiles(stores)
         found, rows = descriptors(files), []
@@ -140,7 +140,7 @@ def _summary(outcome: Outcome) -> dict[str, Any]:
 
 
 def _conclusion(outcome: Outcome) -> list[str]:
-    from dataplane.metadata.vectors.item_rows import VectorsUnavailable
+    from dataplane.search.vectors.item_rows import VectorsUnavailable
 
     sentences = []
     if outcome.skipped_snapshots:

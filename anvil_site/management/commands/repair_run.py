@@ -18,8 +18,8 @@ from anvil_site.node.processes.running_node import read_running_node
 from anvil_site.node.state.primary_store import find_layout
 from control.management.arguments import add_limit
 from control.management.output import FAILED, ControlCommand
-from control.services.repair import healing_pause, repair, repair_wait
-from dataplane.contracts import StoreRecord
+from control.services.repair import repair, repair_pause, repair_wait
+from dataplane.contracts.values import StoreRecord
 from dataplane.jobs.verify.verdicts import Depth
 
 POLL_SECONDS = 0.5
@@ -64,7 +64,7 @@ class Command(ControlCommand):
         for number, reason in away.items():
             self.stderr.write(f"Store {number} is unreachable and not waited for: {reason}")
         origin = self.origin(given)
-        if pause := healing_pause.current(options.region):
+        if pause := repair_pause.current(options.region):
             if given["wait"]:
                 raise CommandError(f"{pause}. Resume repairs first: anvil repair resume", returncode=FAILED)
             self.stderr.write(f"{pause}; damage found now is repaired after `anvil repair resume`.")

@@ -11,7 +11,7 @@ from typing import Any, Final, TypeAlias
 
 from django.core.management.base import CommandError
 
-from anvil_site.management.s3_requests import ask, bucket_and_prefix, caller_of_environment
+from anvil_site.s3_requests import ask, bucket_and_prefix, caller_of_environment
 from control.management.command import AnvilCommand
 from control.management.output import printable
 

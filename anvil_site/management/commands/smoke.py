@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from django.core.management.base import CommandError
 
-from anvil_site.management.node_here import local_url
+from anvil_site.management.local_node import local_url
 from control.management.output import FAILED, USAGE, ControlCommand
 
 _COLUMNS: Final = ("number", "check", "state", "seconds", "reason")
@@ -32,8 +32,8 @@ class Command(ControlCommand):
         from anvil_site.configuration.option_sources import load_options
         from anvil_site.management.verification import progress_line
         from anvil_site.smoke.checks import CHECKS
-        from anvil_site.smoke.outcomes import State, run_checks
-        from anvil_site.smoke.trial import Trial
+        from anvil_site.smoke.context import Trial
+        from anvil_site.smoke.runner import State, run_checks
 
         url = (options["url"] or local_url()).rstrip("/")
         if not url.startswith(("http://", "https://")):
@@ -60,8 +60,8 @@ class Command(ControlCommand):
 
     def _remove(self, trial: Any) -> bool:
         """Delete the resources that the checks created, ignoring further signals. Return whether that succeeded."""
-        from anvil_site.smoke.outcomes import Check, State, run_checks
-        from anvil_site.smoke.trial import Trial, remove_all
+        from anvil_site.smoke.context import Trial, remove_all
+        from anvil_site.smoke.runner import Check, State, run_checks
 
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, signal.SIG_IGN)

@@ -10,8 +10,8 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.layout import StorageError
 from anvil_site.node.state.primary_store import find_layout
+from anvil_site.storage_layout import StorageError
 from control.management.output import FAILED, USAGE, ControlCommand
 
 

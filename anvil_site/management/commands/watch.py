@@ -9,8 +9,8 @@ from urllib.parse import unquote_plus
 
 from django.core.management.base import CommandError
 
-from anvil_site.management.s3_requests import bucket_and_prefix, caller_of_environment
-from anvil_site.management.watch_client import Told, WatchRefused, follow
+from anvil_cli.s3.watch import Told, WatchRefused, follow
+from anvil_site.s3_requests import bucket_and_prefix, caller_of_environment
 from control.management.command import AnvilCommand
 from control.management.output import printable
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 import ifaddr
 
 from anvil_site.configuration.option_kinds import Address
-from anvil_site.node.processes.listening import CannotBind, Listening, bind
+from anvil_site.node.processes.sockets import CannotBind, Listening, bind
 from gossip.addresses import ClusterAddress, address_of
 
 _VARIABLE = "CLUSTER_LISTEN_ADDR"

@@ -21,17 +21,17 @@ from django.db import Error
 
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
-from anvil_site.layout import Layout
+from anvil_site.durable_files import write_private
 from anvil_site.node.cluster.invalidation_broadcast import ChangeNews, unpacked
 from anvil_site.node.cluster.membership import Membership, must_wait
 from anvil_site.node.cluster.membership_feed import MembershipFeed, feed_path
 from anvil_site.node.cluster.registered_nodes import LOOK_EVERY_SECONDS, RegisteredNodes
 from anvil_site.node.drives.stores import load_identity
 from anvil_site.node.processes.running_node import RunningNode
-from anvil_site.node.start.durable_files import write_private
 from anvil_site.node.state.primary_store import find_layout
-from dataplane import metrics
+from anvil_site.storage_layout import Layout
 from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
 from dataplane.transport.base import known_spaces
 from dataplane.transport.local import LocalTransport
 from gossip.addresses import ClusterAddress, parse_cluster_address
@@ -42,7 +42,7 @@ from gossip.core.metadata import Metadata
 from gossip.discovery.kubernetes import EndpointSlices
 from gossip.discovery.mdns import LocalNetwork
 from gossip.identity import NodeKey
-from gossip.joining import Source
+from gossip.join_loop import Source
 from gossip.view import View
 
 logger = logging.getLogger(__name__)

@@ -13,8 +13,8 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from anvil_site.layout import Layout
 from anvil_site.node.processes.running_node import read_running_node
+from anvil_site.storage_layout import Layout
 
 MAX_NOTICE_BYTES = 256
 MAX_WAITING = 256

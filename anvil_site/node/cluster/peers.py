@@ -6,18 +6,18 @@ import os
 import socket
 from collections.abc import Callable, Mapping
 
+from anvil_http.limits import Limits
+from anvil_http.multiplexer import MuxProtocol, mux_protocol
 from anvil_site.configuration.options import Options
-from anvil_site.listener.limits import Limits
-from anvil_site.listener.protocol import MuxProtocol, mux_protocol
 from anvil_site.node.processes.running_node import RunningNode
-from dataplane.contracts import Peer
+from dataplane.contracts.values import Peer
 from dataplane.jobs.cleanup.expire_spool import EXPIRE_AFTER_SECONDS
 from dataplane.transport.local import LocalTransport
-from dataplane.transport.peer_link import PeerSession
-from dataplane.transport.peer_proof import PeerKeys
-from dataplane.transport.peer_server import PeerServer
+from dataplane.transport.peers.auth import PeerKeys
+from dataplane.transport.peers.link import PeerSession
+from dataplane.transport.peers.replay_cache import SeenNonces
+from dataplane.transport.peers.server import PeerServer
 from dataplane.transport.region import RegionTransport
-from dataplane.transport.seen_nonces import SeenNonces
 
 KnowPeers = Callable[[Mapping[str, Peer]], None]
 

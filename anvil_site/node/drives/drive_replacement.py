@@ -13,8 +13,8 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_site.layout import Layout
-from anvil_site.node.start.durable_files import write_private
+from anvil_site.durable_files import write_private
+from anvil_site.storage_layout import Layout
 from dataplane.shards.identity import NotAStore, NotBlank, make_store_anew, read_identity
 
 logger = logging.getLogger(__name__)

@@ -6,18 +6,18 @@ import socket
 from collections.abc import Mapping, Sequence
 
 from anvil_site.databases.in_thread import in_thread
-from anvil_site.node.drives.store_watch import StoreSightings, StoreWatch
+from anvil_site.node.drives.store_states import StoreSightings, StoreWatch
 from anvil_site.node.processes.running_node import RunningNode
 from control.services.origin import Origin
 from control.services.repair import repair
 from control.services.topology import store_faults, stores
-from dataplane import metrics
-from dataplane.contracts import StoreRecord, StoreState
+from dataplane.contracts.values import StoreRecord, StoreState
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassRows, request_pass
 from dataplane.jobs.scans.store_scans import StoreScans
 from dataplane.shards.store_health import StoreFault
 from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
+from dataplane.telemetry import metrics
 
 EVERY_SECONDS = 2.0
 

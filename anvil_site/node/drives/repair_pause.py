@@ -7,12 +7,12 @@ import logging
 from django.db import Error
 
 from anvil_site.databases.in_thread import in_thread
-from control.services.repair import healing_pause, healing_tally, redundancy, repair_rate
-from control.services.repair.healing_tally import Tally
-from dataplane import metrics
+from control.services.repair import redundancy, repair_pause, repair_rate, repair_totals
+from control.services.repair.repair_totals import Tally
 from dataplane.jobs.redundancy.rebalance import Rebalance
 from dataplane.jobs.redundancy.repair_blob import RepairBlob
 from dataplane.tasks.registry import REST_SECONDS, UNCHANGED_REST_SECONDS, PeriodicJob
+from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 
@@ -46,7 +46,7 @@ class HealingSwitch:
 
     async def run(self) -> None:
         """Read the pause state and apply it. May raise django.db.Error."""
-        pause = await in_thread(lambda: healing_pause.current(self._region))
+        pause = await in_thread(lambda: repair_pause.current(self._region))
         if (pause is not None) != bool(self._paused):
             logger.info("Repairs resumed" if pause is None else str(pause))
         self._set(paused=pause is not None)
@@ -82,7 +82,7 @@ class HealingReport:
             moved=counted.moved - self._told.moved,
             written_bytes=counted.written_bytes - self._told.written_bytes,
         )
-        await in_thread(lambda: healing_tally.add(done))
+        await in_thread(lambda: repair_totals.add(done))
         self._told = counted
         await in_thread(repair_rate.look)
         await in_thread(lambda: redundancy.watch(self._region))

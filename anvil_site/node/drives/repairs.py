@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
+from anvil_site.node.drives.drive_monitor import DriveWatch
 from anvil_site.node.drives.drive_reports import DriveReports
-from anvil_site.node.drives.drive_watch import DriveWatch
 from anvil_site.node.drives.repair_pause import HealingSwitch
-from anvil_site.node.drives.store_watch import StoreSightings
+from anvil_site.node.drives.store_states import StoreSightings
 from anvil_site.node.engine import Engine
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
@@ -19,13 +19,12 @@ from control.services.origin import Origin
 from control.services.topology import erasure_profiles, stores
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
-from dataplane.jobs.leased import LeaseKeeper
 from dataplane.jobs.redundancy.bucket_profiles import BucketProfiles
-from dataplane.jobs.redundancy.measure_repairs import MeasureRepairs
 from dataplane.jobs.redundancy.move_shards import MoveShards
 from dataplane.jobs.redundancy.rebalance import Rebalance
 from dataplane.jobs.redundancy.recode import Recode
 from dataplane.jobs.redundancy.repair_blob import RepairBlob
+from dataplane.jobs.redundancy.repair_metrics import MeasureRepairs
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.losses import LossSearch
@@ -36,6 +35,7 @@ from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.redundancy.sweep_rows import HealingRows
 from dataplane.metadata.tasks.lease_rows import LeaseRows
+from dataplane.tasks.leased import LeaseKeeper
 from dataplane.tasks.registry import PeriodicJob
 
 

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from anvil_site.drive_calls import on_drives
-from anvil_site.layout import StorageError
-from anvil_site.node.start.durable_files import make_private_directory
+from anvil_site.durable_files import make_private_directory
+from anvil_site.storage_layout import StorageError
 
 _LOCK_FILE = "node.lock"
 _WAIT_SECONDS = 20.0

@@ -12,12 +12,12 @@ from anvil_site.configuration.options import Options
 from anvil_site.node.engine import Engine
 from anvil_site.node.processes.running_node import RunningNode
 from control.services.topology import store_ages
-from dataplane.jobs.leased import LeaseKeeper
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
 from dataplane.jobs.scans.store_passes import PassSettings, StorePasses
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.redundancy.sweep_rows import HealingRows
 from dataplane.metadata.tasks.lease_rows import LeaseRows
+from dataplane.tasks.leased import LeaseKeeper
 
 
 @asynccontextmanager

@@ -17,9 +17,9 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from anvil_site.drive_calls import START_TIMEOUT_SECONDS, on_drive
-from anvil_site.layout import Layout, StorageError
+from anvil_site.durable_files import create_private, make_private_directory, write_private
 from anvil_site.node.drives.drive_replacement import adopt_empty_drive, remember_mounts
-from anvil_site.node.start.durable_files import create_private, make_private_directory, write_private
+from anvil_site.storage_layout import Layout, StorageError
 from dataplane.shards.identity import IDENTITY_FILE, NotAStore, prepare_store, read_identity
 from gossip.identity import NodeKey, id_text
 

@@ -10,7 +10,7 @@ import time
 from collections.abc import Mapping, Sequence
 
 from anvil_site.child_process import before_exec
-from anvil_site.process_statistics import zombie_status
+from anvil_site.observability.process_statistics import zombie_status
 from dataplane.runtime.backoff import Backoff
 
 _RESTART_BACKOFF = Backoff(first_seconds=0.1, factor=2.0, max_seconds=10.0)

@@ -30,11 +30,11 @@ def main() -> None:
     import django  # noqa: PLC0415 - only now, as the docstring says
     import uvloop  # noqa: PLC0415
 
-    from anvil_site import logs  # noqa: PLC0415
     from anvil_site.configuration.option_sources import load_options  # noqa: PLC0415
     from anvil_site.node.processes.running_node import read_running_node  # noqa: PLC0415
-    from anvil_site.node.processes.tracing_switch import exported_traces  # noqa: PLC0415
-    from dataplane import failpoints  # noqa: PLC0415
+    from anvil_site.observability import logs  # noqa: PLC0415
+    from anvil_site.observability.tracing import exported_traces  # noqa: PLC0415
+    from dataplane.runtime import failpoints  # noqa: PLC0415
 
     options = load_options(os.environ)
     layout = find_layout(options.storage_paths)
@@ -50,7 +50,7 @@ def main() -> None:
     django.setup()
     failpoints.arm_from(os.environ)
     node = read_running_node(layout)
-    role = importlib.import_module(f"anvil_site.node.{arguments.role}")
+    role = importlib.import_module(f"anvil_site.roles.{arguments.role}")
     traces = exported_traces(os.environ, node.node_id, node.region) if arguments.role == "worker" else nullcontext()
     with traces, asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         runner.run(role.serve(options, node, arguments))

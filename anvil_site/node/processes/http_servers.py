@@ -19,8 +19,8 @@ from uvicorn.protocols.http import httptools_impl
 from uvicorn.server import ServerState
 
 from anvil_site.node.processes.acceptor import Acceptor
-from anvil_site.node.processes.listening import BACKLOG
 from anvil_site.node.processes.load_table import LoadTable
+from anvil_site.node.processes.sockets import BACKLOG
 
 REQUEST_BUFFER_BYTES = 1 << 20
 """The body read-ahead of uvicorn's own protocol. Its default of 64 KiB costs extra event loop iterations."""

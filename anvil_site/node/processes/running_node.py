@@ -7,9 +7,9 @@ import json
 from pathlib import Path
 from typing import Any
 
-from anvil_site.layout import Layout
-from anvil_site.node.start.durable_files import make_private_directory, write_private
-from dataplane.contracts import StoreRecord
+from anvil_site.durable_files import make_private_directory, write_private
+from anvil_site.storage_layout import Layout
+from dataplane.contracts.values import StoreRecord
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
 from anvil_site.databases.mirrors.status import DatabaseStatus, read_database_status
-from anvil_site.layout import Layout
 from anvil_site.node.cluster.membership import must_wait
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.python_build import is_optimized
+from anvil_site.storage_layout import Layout
 from dataplane.shards.native_read import native_read
 
 

@@ -25,16 +25,16 @@ from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.databases.lock_waits import giving_way
 from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, expected_migrations, missing_migrations
 from anvil_site.drive_calls import on_drives
-from anvil_site.layout import Layout, StorageError
+from anvil_site.durable_files import write_private
 from anvil_site.node.drives.stores import LocalStore
-from anvil_site.node.start.durable_files import write_private
+from anvil_site.storage_layout import Layout, StorageError
 from control.models import AdminUser, Tenant
 from control.services.origin import Origin
 from control.services.provisioning import FirstSecrets, new_first_secrets, provision_defaults
 from control.services.topology import nodes, regions, store_faults
-from dataplane.contracts import StoreRecord
+from dataplane.contracts.values import StoreRecord
 from dataplane.crypto.keys import KeyRing
-from dataplane.failpoints import hit
+from dataplane.runtime.failpoints import hit
 from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreFault, probe_store
 
 _MIGRATION_LOCK = 0x616E76696C_6D  # "anvil" "m": one node migrates at a time
@@ -215,14 +215,6 @@ def record_faults(node_id: str, stores: Sequence[StoreRecord], region: str) -> l
     }
     store_faults.record(node_id, stores, faults)
     return [lost.path or f"store {lost.number}" for lost in store_faults.recorded(region) if lost.node_id == node_id]
-
-
-def hold_unknown_shards(regional_url: str, stores: Sequence[StoreRecord]) -> None:
-    """Protect unknown shards from deletion after an accepted data loss, because a newer database may still be found."""
-    from anvil_site.snapshots.recovery import loading  # noqa: PLC0415 - needed in this case only
-
-    with psycopg.connect(regional_url) as connection:
-        loading.hold_unknown_shards(connection, [store.number for store in stores])
 
 
 def _capacity_bytes(path: Path) -> int:

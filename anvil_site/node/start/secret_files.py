@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import secrets
 
-from anvil_site.layout import Layout
-from anvil_site.node.start.durable_files import create_private, make_private_directory
+from anvil_site.durable_files import create_private, make_private_directory
+from anvil_site.storage_layout import Layout
 
 
 def ensure_secrets(layout: Layout) -> dict[str, str]:

@@ -8,12 +8,12 @@ from pathlib import Path
 
 from anvil_site.databases.postgres import ServerFailed, create_databases, running_socket_dir
 from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe
-from anvil_site.layout import Layout, StorageError
 from anvil_site.node.drives.storage_lock import StorageInUse, StorageLock
-from anvil_site.node.state import refusals
+from anvil_site.node.state import startup_checks
 from anvil_site.node.state.mirrored_server import MirroredServer
 from anvil_site.node.state.primary_store import survey_for_command
 from anvil_site.node.state.survey import Survey
+from anvil_site.storage_layout import Layout, StorageError
 
 _START_THE_NODE = "Start the node with `anvil serve`: it recovers the database or says what is needed."
 
@@ -68,14 +68,14 @@ def start_database(layout: Layout, survey: Survey) -> Path:
 
 
 def _usable_primary(survey: Survey) -> Path:
-    refusals.refuse_mixed_stores(survey)
+    startup_checks.refuse_mixed_stores(survey)
     primary = survey.primary
     if survey.record is None:
         assert primary is not None
-        refusals.refuse_empty_start(survey, Layout(primary))
+        startup_checks.refuse_empty_start(survey, Layout(primary))
         return primary
-    refusals.refuse_rivals(survey)
+    startup_checks.refuse_rivals(survey)
     if primary is None or not survey.found[primary].has_database:
         raise StorageError(f"{survey.lost_database()} {_START_THE_NODE}")
-    refusals.refuse_possibly_outdated(survey)
+    startup_checks.refuse_possibly_outdated(survey)
     return primary

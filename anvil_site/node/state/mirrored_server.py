@@ -13,9 +13,9 @@ from anvil_site.databases.mirrors.primary import Primary, server_settings, write
 from anvil_site.databases.mirrors.restore import restore_points
 from anvil_site.databases.postgres import EmbeddedPostgres, ServerFailed
 from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe, on_drive, on_drives
-from anvil_site.layout import Layout
 from anvil_site.node.state.record import NodeRecord
 from anvil_site.node.state.survey import Survey
+from anvil_site.storage_layout import Layout
 
 
 class MirroredServer:

@@ -11,9 +11,9 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from anvil_site.configuration.options import Options
-from anvil_site.layout import Layout, StorageError
-from anvil_site.node.start.durable_files import make_private_directory, write_private
+from anvil_site.durable_files import make_private_directory, write_private
 from anvil_site.node.state.secret_shares import Files
+from anvil_site.storage_layout import Layout, StorageError
 from dataplane.shards.durable_directory import sync_directory
 
 logger = logging.getLogger(__name__)

@@ -13,20 +13,20 @@ from anvil_site.databases.mirrors.mirror_set import Upkeep
 from anvil_site.databases.mirrors.placement import Placement
 from anvil_site.databases.postgres import ServerFailed, create_databases, is_made
 from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe
-from anvil_site.layout import Layout, StorageError
-from anvil_site.node.drives.database_room import kept_bytes, largest_log
+from anvil_site.node.drives.reserved_space import kept_bytes, largest_log
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.drives.stores import LocalStore, NodeIdentity, load_identity, prepare_stores
 from anvil_site.node.start.secret_files import ensure_secrets
-from anvil_site.node.state import refusals
+from anvil_site.node.state import startup_checks
 from anvil_site.node.state.mirrored_server import MirroredServer
+from anvil_site.node.state.monitor import StateWatch
 from anvil_site.node.state.node_files import repair_files
 from anvil_site.node.state.record import NodeRecord
 from anvil_site.node.state.recovery import Recovery, RecoveryFailed, read_copies
 from anvil_site.node.state.replicas import Replicas
 from anvil_site.node.state.survey import Survey, take_survey
-from anvil_site.node.state.watch import StateWatch
-from dataplane.failpoints import hit
+from anvil_site.storage_layout import Layout, StorageError
+from dataplane.runtime.failpoints import hit
 
 logger = logging.getLogger(__name__)
 
@@ -82,7 +82,7 @@ class NodeStorage:
         """
         timeout_seconds = _REOPEN_TIMEOUT_SECONDS if failure else START_TIMEOUT_SECONDS
         survey = take_survey(self._options.storage_paths, timeout_seconds, probe=True, remembered=remembered)
-        refusals.refuse_mixed_stores(survey)
+        startup_checks.refuse_mixed_stores(survey)
         try:
             if self._options.embedded_database:
                 record = self._open_database(survey, accept_loss=accept_loss, failure=failure)
@@ -124,12 +124,12 @@ class NodeStorage:
         """Start the database, after a recovery if it needs one, and return the record that describes it."""
         if survey.record is None:
             layout = Layout(survey.primary or survey.paths[0])
-            refusals.refuse_empty_start(survey, layout)
+            startup_checks.refuse_empty_start(survey, layout)
             self._is_first_start = not any(facts.was_used for facts in survey.found.values())
             self._start_database(layout, survey, None)
             return None
         if not accept_loss:
-            refusals.refuse_rivals(survey)
+            startup_checks.refuse_rivals(survey)
         record, primary = survey.record_at_present_paths(new_epoch=accept_loss), survey.primary
         if primary is None or primary in survey.faults or not survey.found[primary].has_database:
             reason = survey.lost_database()
@@ -137,7 +137,7 @@ class NodeStorage:
             reason = failure.reason
         else:
             if not accept_loss:
-                refusals.refuse_possibly_outdated(survey)
+                startup_checks.refuse_possibly_outdated(survey)
             try:
                 return self._start_database(Layout(primary), survey, record)
             except ServerFailed as error:
@@ -150,8 +150,8 @@ class NodeStorage:
             record = recovery.rebuild_database({**self._settings, "wal_keep_size": "32MB"})
         except RecoveryFailed as error:
             if reason == survey.lost_database():
-                detail = error if record.database else refusals.OWN_DATABASE
-                raise StorageError(refusals.database_lost(f"{reason} {detail}")) from error
+                detail = error if record.database else startup_checks.OWN_DATABASE
+                raise StorageError(startup_checks.database_lost(f"{reason} {detail}")) from error
             if failure is None or not failure.is_damage:
                 raise StorageError(f"{reason} No mirror could replace it, and nothing was changed. {error}") from error
             logger.error("The damaged database stays in use", extra={"reason": str(error)})
@@ -163,7 +163,7 @@ class NodeStorage:
         free_ballast_if_needed(layout.postgres)
         self._claim(layout, survey)
         if record is not None and record.database and self._options.secret_encryption_key is None:
-            refusals.refuse_missing_key(layout)
+            startup_checks.refuse_missing_key(layout)
         settings = {"max_wal_size": largest_log(layout.root), **self._settings}
         wants_mirrors = self._placement.wanted_mirrors(layout.root) > 0
         database = MirroredServer(layout, settings, survey, record, wants_mirrors=wants_mirrors)

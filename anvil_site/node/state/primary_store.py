@@ -6,8 +6,8 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_site.layout import Layout
 from anvil_site.node.state.survey import Survey, take_survey
+from anvil_site.storage_layout import Layout
 
 PRIMARY_STORE_VARIABLE = "ANVIL_INTERNAL_PRIMARY_STORE"
 """The variable that passes the primary store to child processes, so that they need not probe other drives."""

@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Any
 
 from anvil_site.databases.mirrors.placement import tolerated_losses
-from anvil_site.layout import StorageError
-from anvil_site.node.start.durable_files import write_private
+from anvil_site.durable_files import write_private
+from anvil_site.storage_layout import StorageError
 
 RECOVERY_DIRECTORY = "recovery"
 FORMAT = 1

@@ -20,14 +20,14 @@ from anvil_site.databases.mirrors.placement import Placement
 from anvil_site.databases.mirrors.restore import RestorePoint, restore, restore_points
 from anvil_site.databases.postgres import EmbeddedPostgresError
 from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe, on_drives
-from anvil_site.layout import Layout
 from anvil_site.node.state.node_files import install_files, read_all_files, retire_primary, set_aside
 from anvil_site.node.state.record import NodeRecord
-from anvil_site.node.state.refusals import ACCEPT_FLAG, missing_stores
 from anvil_site.node.state.replicas import Replicas
 from anvil_site.node.state.secret_shares import Files, combine_shares, read_shares
+from anvil_site.node.state.startup_checks import ACCEPT_FLAG, missing_stores
 from anvil_site.node.state.survey import Survey
-from dataplane.failpoints import hit
+from anvil_site.storage_layout import Layout
+from dataplane.runtime.failpoints import hit
 from dataplane.shards.durable_directory import sync_directory
 
 logger = logging.getLogger(__name__)

@@ -15,12 +15,12 @@ from anvil_site.databases.mirrors.directory import MirrorDirectory
 from anvil_site.databases.mirrors.mirror_set import StoreRoom
 from anvil_site.databases.mirrors.placement import tolerated_losses
 from anvil_site.drive_calls import DriveTimeout, on_drive, on_drives, probe_writes
-from anvil_site.layout import Layout
 from anvil_site.node.state.node_files import retire_primary, set_aside
 from anvil_site.node.state.record import RECOVERY_DIRECTORY, NodeRecord, write_record
 from anvil_site.node.state.secret_shares import Files, Split, read_shares, split_files, write_share
 from anvil_site.node.state.survey import PathFacts, look_at
-from dataplane.failpoints import hit
+from anvil_site.storage_layout import Layout
+from dataplane.runtime.failpoints import hit
 from dataplane.shards.durable_directory import sync_directory
 from dataplane.shards.identity import IDENTITY_FILE
 

@@ -20,7 +20,7 @@ from Cryptodome.Protocol.SecretSharing import Shamir
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from anvil_site.node.start.durable_files import write_private
+from anvil_site.durable_files import write_private
 from anvil_site.node.state.record import RECOVERY_DIRECTORY
 
 Files = Mapping[str, bytes]

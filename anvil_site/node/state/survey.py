@@ -10,8 +10,8 @@ from pathlib import Path
 from anvil_site.databases.mirrors.directory import MirrorDirectory
 from anvil_site.databases.postgres import is_made
 from anvil_site.drive_calls import DriveTimeout, describe, on_drives, probe_writes
-from anvil_site.layout import Layout
 from anvil_site.node.state.record import NodeRecord, read_record
+from anvil_site.storage_layout import Layout
 from dataplane.shards.identity import IDENTITY_FILE, NotAStore, read_identity
 
 

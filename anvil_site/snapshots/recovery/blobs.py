@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
-from anvil_site.backup.instant import Connection
-from anvil_site.snapshots.recovery.adoption import Coding, Sighting, adopt
+from anvil_site.backup.snapshot import Connection
+from anvil_site.snapshots.recovery.placement import Coding, Sighting, adopt
 from anvil_site.snapshots.recovery.staging import SUFFIX_CHARACTERS
-from dataplane.contracts import StoreRecord
+from dataplane.contracts.values import StoreRecord
 from dataplane.metadata.database.tables import BLOB, OBJECT_VERSION, UPLOAD, UPLOAD_PART, VERSION_PART
 
 _PAGE: Final = 2000

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from anvil_site.backup.instant import Connection
-from anvil_site.backup.target import BackupFailed
-from anvil_site.snapshots.database_facts import has_table, tables_with_rows
+from anvil_site.backup.snapshot import Connection
+from anvil_site.backup.targets.base import BackupFailed
+from anvil_site.snapshots.introspection import has_table, tables_with_rows
 from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, LEASE, OBJECT_VERSION, VECTOR_BUCKET
 
 AUDIT_ACTION: Final = "metadata.recover"

@@ -14,17 +14,17 @@ from datetime import datetime
 
 from psycopg import IsolationLevel
 
-from anvil_site.backup.instant import Connection, connected, take_time
-from anvil_site.backup.target import BackupFailed
+from anvil_site.backup.snapshot import Connection, connected, take_time
+from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.configuration.options import Options
-from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_site.node.database_access import urls_by_alias
 from anvil_site.snapshots.descriptor import ListedStore
 from anvil_site.snapshots.local_files import StorePath
-from anvil_site.snapshots.reading import LocalShardFiles, finished_prefixes
+from anvil_site.snapshots.reader import LocalShardFiles, finished_prefixes
 from anvil_site.snapshots.recovery import preconditions, staging
-from anvil_site.snapshots.recovery.choice import choose, newest_contents
 from anvil_site.snapshots.recovery.restoration import Outcome, Restoration, ShowLost
+from anvil_site.snapshots.recovery.selection import choose, newest_contents
 from control.services.origin import Origin
 
 

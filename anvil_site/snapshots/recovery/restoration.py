@@ -12,20 +12,20 @@ from django.db import transaction
 from psycopg.types.json import Jsonb
 
 from anvil_site.backup.data_migrations import replay_data_migrations
-from anvil_site.backup.instant import connected, take_time
 from anvil_site.backup.restore import lacks_pgvector, make_missing_bucket_states
-from anvil_site.backup.target import BackupFailed
+from anvil_site.backup.snapshot import connected, take_time
+from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.configuration.options import Options
-from anvil_site.databases.database_access import urls_by_alias
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_site.node.database_access import urls_by_alias
 from anvil_site.node.start.provisioning import migrate
 from anvil_site.snapshots.catalog import Catalog
 from anvil_site.snapshots.descriptor import Descriptor
-from anvil_site.snapshots.reading import ShardFiles
-from anvil_site.snapshots.recovery import loading, staging
+from anvil_site.snapshots.reader import ShardFiles
+from anvil_site.snapshots.recovery import loader, staging
 from anvil_site.snapshots.recovery.blobs import BlobCounts, LostObject, adopt_shards, lost_objects
-from anvil_site.snapshots.recovery.choice import Choice, descriptors
 from anvil_site.snapshots.recovery.preconditions import AUDIT_ACTION
+from anvil_site.snapshots.recovery.selection import Choice, descriptors
 from control.models import Bucket, Node, Store
 from control.services import audit
 from control.services.origin import Origin
@@ -101,7 +101,7 @@ class Restoration:
         details = Jsonb({"region": self._region, "global_loaded_by": token})
         with connected(self._urls[GLOBAL_ALIAS]) as control:
             take_time(control)
-            loading.load_global_tables(control, self._files, self._contents, Envelope(self._ring))
+            loader.load_global_tables(control, self._files, self._contents, Envelope(self._ring))
             control.execute(_AUDIT, [origin.actor, AUDIT_ACTION, name, origin.reason, origin.request_id, details])
             control.commit()
 
@@ -123,10 +123,10 @@ class Restoration:
         reported = {store_id for node in self._reported for store_id in node.store_ids}
         with connected(self._urls[REGIONAL_ALIAS]) as regional:
             take_time(regional)
-            loading.load_regional_tables(regional, self._files, self._contents, Envelope(self._ring))
+            loader.load_regional_tables(regional, self._files, self._contents, Envelope(self._ring))
             counts = adopt_shards(regional, stores, reported, self._instant.timestamp())
-            loading.hold_unknown_shards(regional, (store.number for store in stores))
-            loading.continue_catalog(regional, self._catalog())
+            loader.hold_unknown_shards(regional, (store.number for store in stores))
+            loader.continue_catalog(regional, self._catalog())
             unreadable = 0
             for page in lost_objects(regional):
                 show_lost(_described(page))

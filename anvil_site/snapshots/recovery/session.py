@@ -6,17 +6,17 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from anvil_site.configuration.options import Options
-from anvil_site.databases.database_access import install_deployment, open_databases, point_django_at, urls_by_alias
-from anvil_site.databases.given_databases import require_fit
+from anvil_site.databases.external_checks import require_fit
+from anvil_site.node.database_access import install_deployment, open_databases, point_django_at, urls_by_alias
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.drives.stores import load_identity
-from anvil_site.node.state.after_disaster import give_up_lost_database
 from anvil_site.node.state.command_database import start_database
+from anvil_site.node.state.disaster_recovery import give_up_lost_database
 from anvil_site.node.state.primary_store import survey_for_command
 from anvil_site.snapshots.local_files import StorePath
-from anvil_site.snapshots.reading import LocalShardFiles, finished_prefixes
-from anvil_site.snapshots.recovery.choice import choose
+from anvil_site.snapshots.reader import LocalShardFiles, finished_prefixes
 from anvil_site.snapshots.recovery.procedure import Recovery, Request, no_snapshot
+from anvil_site.snapshots.recovery.selection import choose
 
 
 @contextmanager

@@ -12,10 +12,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from anvil_site.backup.instant import Connection
-from anvil_site.snapshots.database_facts import has_table
+from anvil_site.backup.snapshot import Connection
+from anvil_site.snapshots.introspection import has_table
 from anvil_site.snapshots.local_files import StorePath, shards_in
-from anvil_site.snapshots.reading import ShardFiles
+from anvil_site.snapshots.reader import ShardFiles
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.shards.frames import BadFrame, unpack_header
 from dataplane.shards.snapshot_ids import is_snapshot_id

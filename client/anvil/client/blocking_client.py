@@ -8,7 +8,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from anvil.client.connection.access import find_access
+from anvil.client.connection.config import find_access
 from anvil.client.connection.transport import Transport
 from anvil.client.coordination import Coordination
 from anvil.client.errors import AnvilError

@@ -21,7 +21,7 @@ from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.engine.reference_list import list_references
 from anvil.personaldb.engine.sync import Report, SharedFile
 from anvil.personaldb.engine.verify import verify
-from anvil.s3.failures import CommandFailed, Refused
+from anvil.s3.errors import CommandFailed, Refused
 
 
 class _Operations:

@@ -14,7 +14,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
-from anvil.s3.failures import Hopeless, UsageMistaken
+from anvil.s3.errors import Hopeless, UsageMistaken
 from anvil.s3.request_signing import Credential
 
 DEFAULT_ATTEMPTS: Final = 5

@@ -17,7 +17,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from anvil.s3.endpoints import Endpoint
-from anvil.s3.failures import CommandFailed, Hopeless, NotThere, Refused, RefusedAlways
+from anvil.s3.errors import CommandFailed, Hopeless, NotThere, Refused, RefusedAlways
 from anvil.s3.protocol import build_request, is_error_document, read_error
 from anvil.s3.request_signing import UNSIGNED_PAYLOAD, encoded_path, encoded_query, presigned_query
 from anvil.s3.routes import SILENCE_SECONDS, Route, Router

@@ -12,7 +12,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from anvil.s3.aws_settings import AwsSettings, CredentialSource
-from anvil.s3.failures import UsageMistaken
+from anvil.s3.errors import UsageMistaken
 from anvil.s3.request_signing import Credential
 
 DEFAULT_REGION: Final = "us-east-1"

@@ -16,7 +16,7 @@ from urllib.parse import unquote_plus
 from xml.etree.ElementTree import Element, ParseError, fromstring
 from xml.parsers import expat
 
-from anvil.s3.failures import MalformedResponse
+from anvil.s3.errors import MalformedResponse
 from anvil.s3.request_signing import Credential, signed_headers
 
 UNKNOWN_TIME: Final = datetime.fromtimestamp(0, UTC)

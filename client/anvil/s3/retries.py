@@ -11,7 +11,7 @@ from botocore.model import OperationModel, ServiceModel
 from botocore.retries import standard
 
 from anvil.s3.backoff import backoff_seconds
-from anvil.s3.failures import Refused
+from anvil.s3.errors import Refused
 
 _OPERATION: Final = OperationModel({}, ServiceModel({}, "s3"))
 """An empty operation model. S3's retry rules apply to all operations, so the large service model is not needed."""

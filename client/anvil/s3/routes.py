@@ -14,7 +14,7 @@ from urllib.parse import SplitResult, urlsplit
 
 from anvil.s3.aws_settings import AwsSettings
 from anvil.s3.endpoints import Endpoint
-from anvil.s3.failures import UsageMistaken
+from anvil.s3.errors import UsageMistaken
 
 BLOCK_BYTES: Final = 1 << 20
 SILENCE_SECONDS: Final = 60.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from anvil.s3.failures import CommandFailed
+from anvil.s3.errors import CommandFailed
 
 
 def request_head(method: str, target: str, headers: Mapping[str, str]) -> bytes:

@@ -20,7 +20,7 @@ from control.deployment import installed
 from control.explanations import AccessQuestion, Explanation
 from control.models import App, Bucket, IamGroup, IamRole
 from dataplane.access.actions import EVERYTHING
-from dataplane.access.policy.catalogue import ACTIONS
+from dataplane.access.policy.catalog import ACTIONS
 from dataplane.errors import DomainError, InvalidArgument, NoSuchResource
 
 ACCESS_CHECK: Final = "control_access_check"

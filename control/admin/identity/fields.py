@@ -14,9 +14,9 @@ from unfold.widgets import UnfoldAdminSelect2MultipleWidget, UnfoldAdminSelect2W
 
 from control.admin.base import ConsoleAdmin
 from control.models import App, IamGroup, IamPolicy, IamRole
-from control.services.iam import managed, owned
+from control.services.iam import identity_policies, managed_policies
 from control.services.iam.aws_policies import AWS_POLICIES
-from control.services.iam.scope import Owner
+from control.services.iam.entities import Owner
 from control.services.origin import Origin
 from dataplane.errors import NoSuchResource
 
@@ -53,7 +53,7 @@ def policy_value(policy: IamPolicy | None) -> str:
 
 def chosen_policy(owner: Owner, value: str) -> IamPolicy | None:
     if value.startswith(_OF_AWS):
-        return managed.of_aws(value.removeprefix(_OF_AWS))
+        return managed_policies.of_aws(value.removeprefix(_OF_AWS))
     return IamPolicy.objects.filter(tenant_id=owner.tenant_id, pk=value).first() if value else None
 
 
@@ -62,16 +62,16 @@ def attach_only(owner: Owner, values: list[str], origin: Origin) -> None:
     wanted = {policy.pk: policy for value in values if (policy := chosen_policy(owner, value)) is not None}
     present = {policy.pk: policy for policy in owner.policies.all()}
     for pk in present.keys() - wanted.keys():
-        owned.detach(owner, present[pk], origin=origin)
+        identity_policies.detach(owner, present[pk], origin=origin)
     for pk in wanted.keys() - present.keys():
-        owned.attach(owner, wanted[pk], origin=origin)
+        identity_policies.attach(owner, wanted[pk], origin=origin)
 
 
 def bound_by(owner: App | IamRole, value: str, origin: Origin) -> None:
     """Set the owner's permissions boundary. An empty value removes it."""
     boundary = chosen_policy(owner, value)
     if boundary != owner.boundary:
-        owned.set_boundary(owner, boundary, origin=origin)
+        identity_policies.set_boundary(owner, boundary, origin=origin)
 
 
 def owner_value(owner: Owner) -> str:

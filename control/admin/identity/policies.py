@@ -18,8 +18,8 @@ from control.admin.identity.fields import owner_named, owner_value
 from control.admin.identity.policy_warnings import PolicyWarnings
 from control.admin.tenancy import tenant_of
 from control.models import IamInlinePolicy, IamPolicy, IamPolicyVersion
-from control.services.iam import managed, owned, policy_problems
-from control.services.iam.scope import Owner
+from control.services.iam import identity_policies, managed_policies, policy_problems
+from control.services.iam.entities import Owner
 from control.services.origin import Origin
 
 _NEW = {
@@ -59,7 +59,7 @@ class PolicyAddForm(ServiceForm):
 
     def create(self, given: dict[str, Any], origin: Origin) -> IamPolicy:
         text, description = given["document"], given["description"]
-        return managed.create(
+        return managed_policies.create(
             given["tenant"].pk, given["name"], text, path="/", description=description, tags={}, origin=origin
         )
 
@@ -80,16 +80,16 @@ class PolicyChangeForm(ServiceForm):
         super().__init__(*arguments, **options)
         numbers = self.instance.versions.order_by("-number").values_list("number", flat=True)
         self.fields["version"].choices = [(str(number), f"v{number}") for number in numbers]  # type: ignore[attr-defined]
-        self.initial["document"] = readable(managed.text_of(self.instance))
+        self.initial["document"] = readable(managed_policies.text_of(self.instance))
         self.initial["version"] = str(self.instance.default_version)
 
     def change(self, row: IamPolicy, given: dict[str, Any], origin: Origin) -> IamPolicy:
         text, number = given["document"].replace("\r\n", "\n"), int(given["version"])
-        present = managed.text_of(row)
+        present = managed_policies.text_of(row)
         if text not in (present, readable(present)):
-            managed.add_version(row, text, as_default=True, origin=origin)
+            managed_policies.add_version(row, text, as_default=True, origin=origin)
         elif number != row.default_version:
-            managed.set_default(row, number, origin=origin)
+            managed_policies.set_default(row, number, origin=origin)
         return row
 
 
@@ -116,11 +116,11 @@ class IamPolicyAdmin(PolicyWarnings):
         return (obj is None or obj.tenant_id is not None) and super().has_delete_permission(request, obj)
 
     def remove(self, row: IamPolicy, origin: Origin) -> None:
-        managed.delete(row, origin=origin)
+        managed_policies.delete(row, origin=origin)
 
     @admin.display(description="Document")
     def document(self, policy: IamPolicy) -> str:
-        return format_html("<pre>{}</pre>", readable(managed.text_of(policy)))
+        return format_html("<pre>{}</pre>", readable(managed_policies.text_of(policy)))
 
     @admin.display(description="Versions")
     def versions(self, policy: IamPolicy) -> str:
@@ -143,7 +143,7 @@ class IamPolicyVersionAdmin(ConsoleAdmin):
     tenant_paths = ("policy__tenant",)
 
     def remove(self, row: IamPolicyVersion, origin: Origin) -> None:
-        managed.delete_version(row.policy, row.number, origin=origin)
+        managed_policies.delete_version(row.policy, row.number, origin=origin)
 
     @admin.display(description="Version", ordering="number")
     def version(self, row: IamPolicyVersion) -> str:
@@ -173,8 +173,8 @@ class InlinePolicyAddForm(ServiceForm):
 
     def create(self, given: dict[str, Any], origin: Origin) -> IamInlinePolicy:
         owner = owner_named(given["owner"], tenant_of(self.request))
-        owned.put_inline(owner, given["name"], given["text"], origin=origin)
-        return owned.inline(owner, given["name"])
+        identity_policies.put_inline(owner, given["name"], given["text"], origin=origin)
+        return identity_policies.inline(owner, given["name"])
 
 
 class InlinePolicyChangeForm(ServiceForm):
@@ -190,7 +190,7 @@ class InlinePolicyChangeForm(ServiceForm):
 
     @transaction.atomic
     def change(self, row: IamInlinePolicy, given: dict[str, Any], origin: Origin) -> IamInlinePolicy:
-        owned.put_inline(_owner_of(row), row.name, given["text"], origin=origin)
+        identity_policies.put_inline(_owner_of(row), row.name, given["text"], origin=origin)
         return row
 
 
@@ -207,7 +207,7 @@ class IamInlinePolicyAdmin(PolicyWarnings):
     tenant_paths = ("app__tenant", "group__tenant", "role__tenant")
 
     def remove(self, row: IamInlinePolicy, origin: Origin) -> None:
-        owned.delete_inline(_owner_of(row), row.name, origin=origin)
+        identity_policies.delete_inline(_owner_of(row), row.name, origin=origin)
 
     def response_add(self, request: HttpRequest, obj: Any, post_url_continue: str | None = None) -> HttpResponse:
         return self._back(obj)

@@ -1,1 +1,1 @@
-"""The console's object browser. Its requests to the S3 API are implemented in `control/objects`."""
+"""The console's object browser. Its requests to the S3 API are implemented in `control/object_access`."""

@@ -11,9 +11,9 @@ from django.views.decorators.csrf import csrf_protect
 
 from control.admin.base import origin_of
 from control.admin.object_browser.views import ScriptView, may_write
-from control.objects import trail
-from control.objects.deletions import BEGINNING, delete_below
-from control.objects.details import MAX_DELETES, delete
+from control.object_access import audit_trail
+from control.object_access.deletions import BEGINNING, delete_below
+from control.object_access.details import MAX_DELETES, delete
 
 SHOWN_KEYS = 100
 """The maximum number of keys listed in an audit entry, and of errors returned for one page of a folder."""
@@ -41,7 +41,7 @@ class DeletionView(ScriptView):
             return self.misunderstood()
         if after == BEGINNING:
             what = {"identity": self.acting_as, "all_versions": all_versions}
-            trail.note(origin_of(request), "object.delete_folder", self.bucket, folder, **what)
+            audit_trail.note(origin_of(request), "object.delete_folder", self.bucket, folder, **what)
         step = delete_below(self.objects, folder, (after[0], after[1]), all_versions=all_versions)
         return JsonResponse({"deleted": step.deleted, "refused": step.refused[:SHOWN_KEYS], "next": step.next})
 
@@ -50,5 +50,5 @@ class DeletionView(ScriptView):
             return JsonResponse({"error": f"1 to {MAX_DELETES} keys can be deleted at once."}, status=400)
         refused = delete(self.objects, [(key, "") for key in keys])
         what = {"identity": self.acting_as, "keys": keys[:SHOWN_KEYS], "count": len(keys) - len(refused)}
-        trail.note(origin_of(request), "object.delete", self.bucket, keys[0] if len(keys) == 1 else "", **what)
+        audit_trail.note(origin_of(request), "object.delete", self.bucket, keys[0] if len(keys) == 1 else "", **what)
         return JsonResponse({"deleted": len(keys) - len(refused), "refused": refused, "next": None})

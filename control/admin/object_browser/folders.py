@@ -17,16 +17,16 @@ from django.views.generic import View
 from anvil.s3.protocol import ListedObject
 from control.admin.base import origin_of
 from control.admin.object_browser.deletions import DeletionView
-from control.admin.object_browser.page import OBJECT, ObjectView
+from control.admin.object_browser.object_detail import OBJECT, ObjectView
 from control.admin.object_browser.search import SearchView
 from control.admin.object_browser.uploads import UploadView
 from control.admin.object_browser.views import FOLDER, SEARCH, BucketView, Crumb, may_write, store_endpoint
 from control.admin.search_indexes import index_urls
 from control.models import BucketPhase
-from control.objects import trail
-from control.objects.client import FOLDER_END, StoreRefusal
-from control.objects.file_names import attachment
-from control.objects.previews import download_name
+from control.object_access import audit_trail
+from control.object_access.client import FOLDER_END, StoreRefusal
+from control.object_access.file_names import attachment
+from control.object_access.previews import download_name
 
 BUCKETS, DOWNLOAD, UPLOAD, DELETION = "control_objects", "control_download", "control_upload", "control_deletion"
 PAGE_LENGTH = 100
@@ -157,7 +157,7 @@ class FolderView(BucketView):
         except StoreRefusal as refusal:
             messages.error(request, str(refusal))
             return HttpResponseRedirect(self.address(FOLDER, prefix=prefix))
-        trail.note(origin_of(request), "object.create_folder", self.bucket, folder, identity=self.acting_as)
+        audit_trail.note(origin_of(request), "object.create_folder", self.bucket, folder, identity=self.acting_as)
         return HttpResponseRedirect(self.address(FOLDER, prefix=folder))
 
 

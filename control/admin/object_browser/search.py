@@ -11,15 +11,15 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 
 from control.admin.base import origin_of
-from control.admin.object_browser.page import OBJECT
+from control.admin.object_browser.object_detail import OBJECT
 from control.admin.object_browser.views import FOLDER, SEARCH, BucketView, may_write
 from control.admin.search_indexes import documents_built
-from control.objects import trail
-from control.objects.client import FOLDER_END, StoreRefusal
-from control.objects.searches import Found, Hit, index_of, make_index, search
-from control.objects.typed_search import TypedSearch, read_typed
+from control.object_access import audit_trail
+from control.object_access.client import FOLDER_END, StoreRefusal
+from control.object_access.search_box import TypedSearch, read_typed
+from control.object_access.searches import Found, Hit, index_of, make_index, search
 from dataplane.errors import InvalidArgument
-from dataplane.indexes.languages import DEFAULT_LANGUAGE, LANGUAGES
+from dataplane.search.model.languages import DEFAULT_LANGUAGE, LANGUAGES
 
 HITS: Final = 25
 """The number of hits per page."""
@@ -115,6 +115,6 @@ class SearchView(BucketView):
         except StoreRefusal as refusal:
             messages.error(request, str(refusal))
         else:
-            trail.note(origin_of(request), "bucket.create_index", self.bucket, "", identity=self.acting_as)
+            audit_trail.note(origin_of(request), "bucket.create_index", self.bucket, "", identity=self.acting_as)
         given: dict[str, Any] = {name: request.GET.get(name, "") for name in ("prefix", "q")}
         return HttpResponseRedirect(self.address(SEARCH, **given))

@@ -12,8 +12,8 @@ from django.views.decorators.csrf import csrf_protect
 
 from control.admin.base import origin_of
 from control.admin.object_browser.views import ScriptView, may_write, page_origin, store_endpoint
-from control.objects import trail
-from control.objects.uploads import Uploads
+from control.object_access import audit_trail
+from control.object_access.uploads import Uploads
 from dataplane.objects.settings import MAX_OBJECT_BYTES
 
 MAX_KEY_BYTES = 1024
@@ -60,7 +60,7 @@ class UploadView(ScriptView):
             case _:
                 return JsonResponse({"error": f"There is no step {step!r}."}, status=400)
         if step in _AUDITED_STEPS:
-            trail.note(origin_of(request), _AUDITED_STEPS[step], self.bucket, key, identity=self.acting_as)
+            audit_trail.note(origin_of(request), _AUDITED_STEPS[step], self.bucket, key, identity=self.acting_as)
         return JsonResponse(answer)
 
     def _begin(
@@ -72,5 +72,5 @@ class UploadView(ScriptView):
         if not asked.get("replace") and uploads.exists(key):
             return JsonResponse({"exists": True})
         begun = uploads.begin(key, size, str(asked.get("type", "")))
-        trail.note(origin_of(request), "object.upload", self.bucket, key, identity=self.acting_as, bytes=size)
+        audit_trail.note(origin_of(request), "object.upload", self.bucket, key, identity=self.acting_as, bytes=size)
         return JsonResponse(begun)

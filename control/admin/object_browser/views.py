@@ -17,9 +17,9 @@ from django.views.generic import View
 
 from control.deployment import installed
 from control.models import AdminUser, Bucket, BucketPhase
-from control.objects.client import FOLDER_END, BucketObjects, StoreRefusal
-from control.objects.identities import Identity, identities_of, identity_named, signing_key
-from control.objects.port import StoreAccess, StoreSilent, endpoint_beside
+from control.object_access.client import FOLDER_END, BucketObjects, StoreRefusal
+from control.object_access.identities import Identity, identities_of, identity_named, signing_key
+from control.object_access.port import StoreAccess, StoreSilent, endpoint_beside
 from dataplane.errors import NoSuchResource
 
 logger = logging.getLogger(__name__)

@@ -11,12 +11,12 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from control.api.changes import origin_of
-from control.api.named import AppField, NamedLookup, number_or_name
-from control.api.strict import StrictFields
+from control.api.audit_origin import origin_of
+from control.api.name_lookup import AppField, NamedLookup, number_or_name
+from control.api.strict_fields import StrictFields
 from control.deployment import installed
 from control.models import App, Credential, Grant, Tenant
-from control.services.accounts import apps, credentials, policies
+from control.services.accounts import apps, credentials, grants
 from control.services.accounts.credentials import IssuedCredential
 
 
@@ -170,14 +170,12 @@ class GrantViewSet(mixins.CreateModelMixin, mixins.DestroyModelMixin, viewsets.R
 
     def perform_create(self, serializer: serializers.BaseSerializer[Grant]) -> None:
         given = serializer.validated_data
-        serializer.instance, _ = policies.grant(
+        serializer.instance, _ = grants.grant(
             given["app"], action=given["action"], resource=given["resource"], origin=origin_of(self.request)
         )
 
     def perform_destroy(self, instance: Grant) -> None:
-        policies.revoke(
-            instance.app, action=instance.action, resource=instance.resource, origin=origin_of(self.request)
-        )
+        grants.revoke(instance.app, action=instance.action, resource=instance.resource, origin=origin_of(self.request))
 
 
 @extend_schema(deprecated=True)

@@ -11,8 +11,8 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from control.api.changes import origin_of
-from control.api.strict import StrictFields
+from control.api.audit_origin import origin_of
+from control.api.strict_fields import StrictFields
 from control.api.v1.objects import (
     FolderSerializer,
     ObjectsQuerySerializer,
@@ -23,8 +23,8 @@ from control.api.v1.objects import (
 )
 from control.deployment import installed
 from control.models import Bucket, Region, Tenant
-from control.relations import governed_buckets
-from control.services.accounts.allowances import QUOTA_FIELDS
+from control.relations import bucket_relations
+from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets
 from control.statistics.bucket_usage import learn_usage
 
@@ -78,7 +78,7 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
     profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
     """
 
-    queryset = Bucket.objects.select_related("tenant", "region").annotate(relations=governed_buckets.IS_ON)
+    queryset = Bucket.objects.select_related("tenant", "region").annotate(relations=bucket_relations.IS_ON)
     lookup_field = "name"
     lookup_value_regex = "[^/]+"
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
@@ -128,7 +128,7 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
         assert serializer.instance is not None
         given, origin = serializer.validated_data, origin_of(self.request)
         if "relations" in given:
-            governed_buckets.switch(serializer.instance, on=given["relations"], origin=origin)
+            bucket_relations.switch(serializer.instance, on=given["relations"], origin=origin)
         if changes := {field: given[field] for field in QUOTA_FIELDS if field in given}:
             serializer.instance = buckets.set_quota(serializer.instance, changes, origin=origin)
         if "profile" in given:

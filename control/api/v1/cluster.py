@@ -10,11 +10,11 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from control.api.changes import origin_of
+from control.api.audit_origin import origin_of
 from control.deployment import installed
 from control.management.cluster_rows import cluster_document, pause_row
 from control.services import cluster_status
-from control.services.repair import healing_pause
+from control.services.repair import repair_pause
 from control.services.topology.lost_stores import REASONS
 
 
@@ -149,7 +149,7 @@ class HealingPauseView(APIView):
 
     @extend_schema(request=None, responses=PauseSerializer, operation_id="repair_pause")
     def post(self, request: Request) -> Response:
-        pause = healing_pause.pause(installed().regional.region, origin=origin_of(request))
+        pause = repair_pause.pause(installed().regional.region, origin=origin_of(request))
         return Response(PauseSerializer(pause_row(pause)).data)
 
 
@@ -158,5 +158,5 @@ class HealingResumeView(APIView):
 
     @extend_schema(request=None, responses=PauseSerializer, operation_id="repair_resume")
     def post(self, request: Request) -> Response:
-        healing_pause.resume(installed().regional.region, origin=origin_of(request))
+        repair_pause.resume(installed().regional.region, origin=origin_of(request))
         return Response(PauseSerializer(pause_row(None)).data)

@@ -11,7 +11,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.pagination import NewestFirstPagination
-from control.api.strict import StrictFields
+from control.api.strict_fields import StrictFields
 from control.models import Role
 from control.statistics.log_lines import LEVELS, LOG_COLUMNS, level_name, log_lines
 from dataplane.metadata.models.trace import LogLineRow

@@ -12,7 +12,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from control.api.strict import StrictFields
+from control.api.strict_fields import StrictFields
 from control.deployment import installed
 from dataplane.errors import Unavailable
 

@@ -8,12 +8,12 @@ from typing import Any, Final
 from rest_framework import serializers
 from rest_framework.request import Request
 
+from control.api.audit_origin import origin_of
 from control.api.bucket_access import IDENTITY_HELP, identity_of, objects_of, refusals
-from control.api.changes import origin_of
-from control.api.strict import StrictFields
+from control.api.strict_fields import StrictFields
 from control.models import Bucket
-from control.objects import trail
-from control.objects.port import endpoint_beside
+from control.object_access import audit_trail
+from control.object_access.port import endpoint_beside
 
 PRESIGNED_LIMIT_SECONDS: Final = 7 * 86400
 """The maximum lifetime of a presigned URL, which is the same as on AWS."""
@@ -78,6 +78,6 @@ def presigned_url(request: Request, bucket: Bucket) -> dict[str, Any]:
     endpoint = endpoint_beside(request.get_host(), objects.access)
     url = objects.url(endpoint, given["method"], given["key"], expires_seconds=seconds)
     what = {"identity": identity, "method": given["method"], "seconds": seconds}
-    trail.note(origin_of(request), "object.presign", bucket, given["key"], **what)
+    audit_trail.note(origin_of(request), "object.presign", bucket, given["key"], **what)
     expires = datetime.now(UTC) + timedelta(seconds=seconds)
     return PresignedSerializer({"url": url, "method": given["method"], "expires": expires}).data

@@ -12,7 +12,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from control.api.changes import origin_of
+from control.api.audit_origin import origin_of
 from control.deployment import installed
 from control.services.accounts import personaldb_keys
 from dataplane.metadata.models import PersonalDbKeyRow

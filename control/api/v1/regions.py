@@ -11,11 +11,11 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from control.api.changes import origin_of
-from control.api.strict import StrictFields
+from control.api.audit_origin import origin_of
+from control.api.strict_fields import StrictFields
 from control.management.store_rows import StoreHealth
 from control.models import Cell, Node, Region, Store
-from control.services.topology import node_life, regions, stores
+from control.services.topology import node_lifecycle, regions, stores
 from control.services.topology.lost_stores import REASONS
 
 
@@ -94,20 +94,20 @@ class NodeViewSet(viewsets.ReadOnlyModelViewSet[Node]):
         """Drain (decommission) the node. Its shards move to other nodes while it continues to serve requests."""
         given = RemovalSerializer(data=request.data)
         given.is_valid(raise_exception=True)
-        node = node_life.drain(self.get_object(), force=given.validated_data["force"], origin=origin_of(request))
+        node = node_lifecycle.drain(self.get_object(), force=given.validated_data["force"], origin=origin_of(request))
         return Response(NodeSerializer(node).data)
 
     @extend_schema(request=None, responses=NodeSerializer)
     @action(detail=True, methods=["post"])
     def keep(self, request: Request, node_id: str | None = None) -> Response:
         """Cancel a drain, or reinstate a removed node. Rebalancing moves shards back to it."""
-        return Response(NodeSerializer(node_life.cancel_drain(self.get_object(), origin=origin_of(request))).data)
+        return Response(NodeSerializer(node_lifecycle.cancel_drain(self.get_object(), origin=origin_of(request))).data)
 
     @extend_schema(request=None, responses=NodeSerializer)
     @action(detail=True, methods=["post"])
     def remove(self, request: Request, node_id: str | None = None) -> Response:
         """Remove a drained node. It then refuses to start. The request fails with 409 while the node has shards."""
-        return Response(NodeSerializer(node_life.remove(self.get_object(), origin=origin_of(request))).data)
+        return Response(NodeSerializer(node_lifecycle.remove(self.get_object(), origin=origin_of(request))).data)
 
 
 class StoreSerializer(StrictFields, serializers.ModelSerializer[Store]):

@@ -6,9 +6,9 @@ from typing import Any
 
 from rest_framework import serializers, viewsets
 
-from control.api.changes import origin_of
-from control.api.named import NamedLookup, number_or_name
-from control.api.strict import StrictFields
+from control.api.audit_origin import origin_of
+from control.api.name_lookup import NamedLookup, number_or_name
+from control.api.strict_fields import StrictFields
 from control.deployment import installed
 from control.models import Remote, Tenant
 from control.models.webhook import URL_LIMIT_CHARACTERS

@@ -10,8 +10,8 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from control.api.changes import origin_of
-from control.api.strict import StrictFields
+from control.api.audit_origin import origin_of
+from control.api.strict_fields import StrictFields
 from control.deployment import installed
 from control.management.repair_rows import status_document
 from control.services.repair import repair, repair_status

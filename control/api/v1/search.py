@@ -13,7 +13,7 @@ from rest_framework.views import APIView
 
 from control.api.bucket_access import IDENTITY_HELP, objects_of, refusals
 from control.api.permissions import OfWholeDeployment
-from control.api.strict import StrictFields
+from control.api.strict_fields import StrictFields
 from control.services.lookup import bucket_named
 
 

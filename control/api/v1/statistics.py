@@ -10,7 +10,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from control.api.strict import StrictFields
+from control.api.strict_fields import StrictFields
 from control.deployment import installed
 from control.statistics.history import SPANS
 from control.statistics.subjects import history_rows, subject_named

@@ -10,9 +10,9 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from control.api.changes import origin_of
+from control.api.audit_origin import origin_of
 from control.api.pagination import NamePagination
-from control.api.strict import StrictFields
+from control.api.strict_fields import StrictFields
 from control.services.repair import tasks
 from control.services.repair.tasks import State
 from dataplane.metadata.models import LeaseRow, TaskRow

@@ -7,12 +7,12 @@ from typing import Any
 from django.db import transaction
 from rest_framework import serializers, viewsets
 
-from control.api.changes import origin_of
-from control.api.strict import StrictFields
+from control.api.audit_origin import origin_of
+from control.api.strict_fields import StrictFields
 from control.models import Tenant
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.services.accounts import tenants
-from control.services.accounts.allowances import QUOTA_FIELDS, RATE_FIELDS
+from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS
 
 _FIELDS = ["id", "name", "enabled", "bucket_limit", "email", *QUOTA_FIELDS, *RATE_FIELDS, "created_at"]
 

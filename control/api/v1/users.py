@@ -10,8 +10,8 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from control.api.changes import origin_of
-from control.api.strict import StrictFields
+from control.api.audit_origin import origin_of
+from control.api.strict_fields import StrictFields
 from control.models import AdminUser, Role, Tenant
 from control.services.accounts import admin_users
 

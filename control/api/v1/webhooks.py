@@ -10,9 +10,9 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from control.api.changes import origin_of
-from control.api.named import NamedLookup, number_or_name
-from control.api.strict import StrictFields
+from control.api.audit_origin import origin_of
+from control.api.name_lookup import NamedLookup, number_or_name
+from control.api.strict_fields import StrictFields
 from control.deployment import installed
 from control.models import Tenant, Webhook
 from control.models.webhook import URL_LIMIT_CHARACTERS

@@ -23,13 +23,13 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.rows import bucket_row
-        from control.relations import governed_buckets
+        from control.relations import bucket_relations
         from control.services.lookup import bucket_named
 
         allow = options["allow"]
-        bucket = governed_buckets.switch(bucket_named(options["bucket"]), on=allow, origin=self.origin(options))
+        bucket = bucket_relations.switch(bucket_named(options["bucket"]), on=allow, origin=self.origin(options))
         self.show({**bucket_row(bucket), "relations": allow})
-        if allow and not governed_buckets.is_defined(bucket.tenant_id):
+        if allow and not bucket_relations.is_defined(bucket.tenant_id):
             self.stderr.write(
                 f"Nothing is allowed yet: the schema of {bucket.tenant.name!r} has no permission to read, write, "
                 "delete or list a bucket, folder or object. Add the definitions that "

@@ -16,8 +16,8 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.rows import bucket_row
-        from control.relations import governed_buckets
+        from control.relations import bucket_relations
         from control.services.lookup import bucket_named
 
         bucket = bucket_named(options["bucket"])
-        self.show({**bucket_row(bucket), "relations": governed_buckets.is_on(bucket)})
+        self.show({**bucket_row(bucket), "relations": bucket_relations.is_on(bucket)})

@@ -50,16 +50,16 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.cluster_rows import node_row
         from control.services import cluster_status
-        from control.services.topology import node_life
+        from control.services.topology import node_lifecycle
 
         node, origin = node_of(options), self.origin(options)
         if not self._leaves(options):
             self.stderr.write(f"{options['node']} only restarts: nothing to do.")
             return
         if options["cancel"]:
-            node_life.cancel_drain(node, origin=origin)
+            node_lifecycle.cancel_drain(node, origin=origin)
         else:
-            node_life.drain(node, force=options["force"], origin=origin)
+            node_lifecycle.drain(node, force=options["force"], origin=origin)
             while options["wait"] and not self._is_over(node, options):
                 time.sleep(POLL_SECONDS)
         self.show(node_row(cluster_status.node(node_of(options))))
@@ -70,11 +70,11 @@ class Command(ControlCommand):
         If the database or the Kubernetes API is unavailable, return False so that the wait continues.
         """
         from control.services import cluster_status
-        from control.services.topology import node_life
+        from control.services.topology import node_lifecycle as topology_node_lifecycle
 
         try:
             if not self._leaves(options):
-                node_life.cancel_drain(node, origin=self.origin(options))
+                topology_node_lifecycle.cancel_drain(node, origin=self.origin(options))
             node.refresh_from_db()
             return cluster_status.node(node).state != "draining"
         except (OperationalError, InterfaceError, CommandError) as error:

@@ -22,7 +22,7 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.cluster_rows import node_row
         from control.services import cluster_status
-        from control.services.topology import node_life
+        from control.services.topology import node_lifecycle
 
-        removed = node_life.remove(node_of(options), origin=self.origin(options))
+        removed = node_lifecycle.remove(node_of(options), origin=self.origin(options))
         self.show(node_row(cluster_status.node(removed)))

@@ -20,9 +20,9 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.rows import grant_row
-        from control.services.accounts import policies
+        from control.services.accounts import grants
 
-        grant, _ = policies.grant(
+        grant, _ = grants.grant(
             app_of(options), action=options["action"], resource=options["resource"], origin=self.origin(options)
         )
         self.show(grant_row(grant))

@@ -19,8 +19,8 @@ class Command(ControlCommand):
         parser.add_argument("--resource", required=True, help="as it was granted")
 
     def run(self, **options: Any) -> None:
-        from control.services.accounts import policies
+        from control.services.accounts import grants
 
         app, action, resource = app_of(options), options["action"], options["resource"]
-        policies.revoke(app, action=action, resource=resource, origin=self.origin(options))
+        grants.revoke(app, action=action, resource=resource, origin=self.origin(options))
         self.show({"revoked": f"{action} on {resource}", "tenant": app.tenant.name, "app": app.name})

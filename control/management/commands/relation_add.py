@@ -19,8 +19,8 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.relations import relationships
-        from dataplane.authz.questions import Change, Update
-        from dataplane.authz.relationship import parse_relationship
+        from dataplane.relations.api_types import Change, Update
+        from dataplane.relations.relationship import parse_relationship
 
         updates = [Update(Change.TOUCH, parse_relationship(text)) for text in options["relationships"]]
         relationships.write(tenant_of(options), updates, origin=self.origin(options))

@@ -22,7 +22,7 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.relations import relationships
-        from dataplane.authz.questions import Filter
+        from dataplane.relations.api_types import Filter
 
         object_type, _, object_id = (options["object"] or "").partition(":")
         subject_type, _, subject_id = (options["subject"] or "").partition(":")

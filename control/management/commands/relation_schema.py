@@ -28,7 +28,7 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.relations import schemas
-        from dataplane.authz.bucket_schema import READY_SCHEMA
+        from dataplane.relations.bucket_schema import READY_SCHEMA
 
         tenant = tenant_of(options)
         if options["file"] is None or options["for_buckets"]:

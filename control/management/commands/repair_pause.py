@@ -18,6 +18,6 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.deployment import installed
         from control.management.cluster_rows import pause_row
-        from control.services.repair import healing_pause
+        from control.services.repair import repair_pause
 
-        self.show(pause_row(healing_pause.pause(installed().regional.region, origin=self.origin(options))))
+        self.show(pause_row(repair_pause.pause(installed().regional.region, origin=self.origin(options))))

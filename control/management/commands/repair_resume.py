@@ -14,8 +14,8 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.deployment import installed
         from control.management.cluster_rows import pause_row
-        from control.services.repair import healing_pause
+        from control.services.repair import repair_pause
 
         region = installed().regional.region
-        healing_pause.resume(region, origin=self.origin(options))
-        self.show(pause_row(healing_pause.current(region)))
+        repair_pause.resume(region, origin=self.origin(options))
+        self.show(pause_row(repair_pause.current(region)))

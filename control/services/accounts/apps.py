@@ -9,8 +9,8 @@ from control.naming import validate_name
 from control.services import audit
 from control.services.accounts import credentials
 from control.services.accounts.credentials import IssuedCredential
-from control.services.announcements import Changed, announce
 from control.services.constraints import broken_constraint
+from control.services.invalidations import Changed, announce
 from control.services.origin import Origin
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource

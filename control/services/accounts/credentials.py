@@ -13,7 +13,7 @@ from django.db.models.functions import Now
 
 from control.models import App, Credential
 from control.services import audit
-from control.services.announcements import Changed, announce
+from control.services.invalidations import Changed, announce
 from control.services.origin import Origin
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import NoSuchResource, QuotaExceeded

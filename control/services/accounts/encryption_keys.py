@@ -13,12 +13,12 @@ from django.db import IntegrityError, transaction
 from control.models import EncryptionKey, EncryptionKeyVersion, Tenant
 from control.naming import is_key_id, validate_key_name
 from control.services import audit
-from control.services.announcements import Changed, announce
 from control.services.constraints import broken_constraint
+from control.services.invalidations import Changed, announce
 from control.services.origin import Origin
+from dataplane.contracts.seals import NamedKey
 from dataplane.crypto.keys import KEY_BYTES, KeyRing
 from dataplane.errors import AlreadyExists, InUse, NoSuchResource, QuotaExceeded
-from dataplane.seals import NamedKey
 
 VERSIONS_LIMIT = 1_000
 """The maximum number of versions per key, all of which are held in memory.

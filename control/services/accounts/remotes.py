@@ -9,7 +9,7 @@ from django.db import IntegrityError, transaction
 from control.models import Remote, Tenant
 from control.naming import validate_name
 from control.services import audit
-from control.services.accounts.pausing import wake_on_commit
+from control.services.accounts.destination_pause import wake_on_commit
 from control.services.accounts.webhooks import validate_url
 from control.services.constraints import broken_constraint
 from control.services.origin import Origin

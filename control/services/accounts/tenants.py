@@ -14,10 +14,10 @@ from control.models import Tenant
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.naming import validate_name
 from control.services import audit
-from control.services.accounts import allowances
-from control.services.accounts.allowances import Changes
-from control.services.announcements import Changed, announce
+from control.services.accounts import limits
+from control.services.accounts.limits import Changes
 from control.services.constraints import broken_constraint
+from control.services.invalidations import Changed, announce
 from control.services.origin import Origin
 from dataplane.errors import AlreadyExists, InUse, InvalidArgument, NoSuchResource
 
@@ -93,14 +93,14 @@ def set_rates(tenant: Tenant, changes: Changes, *, origin: Origin) -> Tenant:
 
 
 def _allow(tenant: Tenant, changes: Changes, *, action: str, origin: Origin) -> Tenant:
-    allowances.check(changes)
+    limits.check(changes)
     with transaction.atomic():
         row = _locked(tenant)
         before = audit.snapshot(row, *changes)
         if before != changes:
             for field, value in changes.items():
                 setattr(row, field, value)
-            allowances.check_burst(row)
+            limits.check_burst(row)
             row.save(update_fields=list(changes))
             audit.record(origin, action, row.name, tenant=row.name, before=before, after=dict(changes))
             announce(Changed.TENANT, row.pk)

@@ -16,7 +16,7 @@ from control.models.webhook import URL_LIMIT_CHARACTERS
 from control.naming import validate_name
 from control.services import audit
 from control.services.accounts.credentials import new_secret_key
-from control.services.accounts.pausing import wake_on_commit
+from control.services.accounts.destination_pause import wake_on_commit
 from control.services.constraints import broken_constraint
 from control.services.origin import Origin
 from dataplane.crypto.keys import KeyRing

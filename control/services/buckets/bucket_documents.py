@@ -9,10 +9,10 @@ from django.db.models.functions import Now
 
 from control.models import Bucket, BucketDocument
 from control.services import audit
-from control.services.announcements import Changed, announce
 from control.services.buckets import bucket_phases
+from control.services.invalidations import Changed, announce
 from control.services.origin import Origin
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 from dataplane.errors import TooManyDocuments
 
 MAX_OF_A_KIND = 1000

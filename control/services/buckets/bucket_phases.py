@@ -22,9 +22,9 @@ from django.db.models.functions import Now
 from control.deployment import RegionalSide
 from control.models import Bucket, BucketDocument, BucketPhase, OutboxEntry, OutboxKind, Region, Tenant
 from control.services import audit
-from control.services.announcements import Changed, announce
+from control.services.invalidations import Changed, announce
 from control.services.origin import Origin
-from dataplane.contracts import NOTHING_SAID, DocumentKind, Versioning
+from dataplane.contracts.values import NOTHING_SAID, DocumentKind, Versioning
 from dataplane.errors import (
     InvalidArgument,
     NoSuchBucket,
@@ -32,7 +32,7 @@ from dataplane.errors import (
     OperationAborted,
     TooManyBuckets,
 )
-from dataplane.failpoints import hit
+from dataplane.runtime.failpoints import hit
 
 OUTBOX_GRACE = timedelta(seconds=30)
 """The time for which an outbox entry is reserved for the request that wrote it.

@@ -11,14 +11,14 @@ from control.deployment import RegionalSide
 from control.models import Bucket, BucketPhase
 from control.naming import validate_bucket_name
 from control.services import audit
-from control.services.accounts import allowances
-from control.services.accounts.allowances import Changes
-from control.services.announcements import Changed, announce
+from control.services.accounts import limits
+from control.services.accounts.limits import Changes
 from control.services.buckets import bucket_phases
 from control.services.constraints import broken_constraint
+from control.services.invalidations import Changed, announce
 from control.services.origin import Origin
 from control.services.topology import erasure_profiles
-from dataplane.contracts import NOTHING_SAID, DocumentKind
+from dataplane.contracts.values import NOTHING_SAID, DocumentKind
 from dataplane.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
@@ -108,7 +108,7 @@ def enable_object_lock(bucket: Bucket, *, origin: Origin) -> Bucket:
 
 def set_quota(bucket: Bucket, changes: Changes, *, origin: Origin) -> Bucket:
     """Update the bucket's quota (`allowances.QUOTA_FIELDS`). The change takes effect within a second."""
-    allowances.check(changes)
+    limits.check(changes)
     return _set(bucket, changes, action="bucket.set_quota", origin=origin)
 
 

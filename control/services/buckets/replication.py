@@ -12,13 +12,13 @@ from control.models import Bucket, BucketDocument, Remote
 from control.services import audit
 from control.services.origin import Origin
 from dataplane.access.mandates import read_mandate
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 from dataplane.errors import InvalidArgument
-from dataplane.jobs.replicate_bucket import bucket_task
-from dataplane.lifecycle.replication import Replication, read_replication
 from dataplane.metadata.models import ObjectVersionRow, TaskRow
 from dataplane.metadata.tasks.kinds import ReplicationStatus, TaskKind
 from dataplane.metadata.tasks.task_admin import RegionalTasks
+from dataplane.replication.backfill import bucket_task
+from dataplane.replication.rules import Replication, read_replication
 
 _NOT_APPLIED: Final = "its replication rules were stored by version 0.1.0 and are not applied; put them again."
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from django.db import transaction
 
 from control.models import App, IamGroup
-from control.services.announcements import Changed, announce
-from control.services.iam import scope
+from control.services.iam import entities
+from control.services.invalidations import Changed, announce
 from control.services.origin import Origin
 from dataplane.errors import QuotaExceeded
 
@@ -16,45 +16,45 @@ MAX_NAME = 128
 
 
 def create(tenant_id: int, name: str, *, path: str, origin: Origin) -> IamGroup:
-    scope.check_name(name, "groupName", MAX_NAME)
+    entities.check_name(name, "groupName", MAX_NAME)
     with transaction.atomic():
-        tenant = scope.locked_tenant(tenant_id)
-        scope.check_free(tenant.iam_groups.all(), "group", name)
-        scope.check_room(tenant.iam_groups.all(), "groups", MAX_GROUPS)
-        group = IamGroup.objects.create(tenant=tenant, name=name, path=scope.check_path(path))
-        scope.record(origin, "iam_group.create", group, after={"name": name, "path": path})
+        tenant = entities.locked_tenant(tenant_id)
+        entities.check_free(tenant.iam_groups.all(), "group", name)
+        entities.check_room(tenant.iam_groups.all(), "groups", MAX_GROUPS)
+        group = IamGroup.objects.create(tenant=tenant, name=name, path=entities.check_path(path))
+        entities.record(origin, "iam_group.create", group, after={"name": name, "path": path})
     return group
 
 
 def update(group: IamGroup, *, name: str | None, path: str | None, origin: Origin) -> None:
     siblings, changes = group.tenant.iam_groups.all(), {"name": name, "path": path}
-    scope.move(group, siblings, "group", **changes, limit=MAX_NAME, action="iam_group.update", origin=origin)
+    entities.move(group, siblings, "group", **changes, limit=MAX_NAME, action="iam_group.update", origin=origin)
 
 
 def delete(group: IamGroup, *, origin: Origin) -> None:
     """Delete a group. Raises `InUse` if it has members or policies."""
     with transaction.atomic():
-        scope.locked_tenant(group.tenant_id)
-        scope.check_bare(group, users=group.apps)
-        scope.record(origin, "iam_group.delete", group, before={"name": group.name, "path": group.path})
+        entities.locked_tenant(group.tenant_id)
+        entities.check_bare(group, users=group.apps)
+        entities.record(origin, "iam_group.delete", group, before={"name": group.name, "path": group.path})
         group.delete()
 
 
 def add(group: IamGroup, app: App, *, origin: Origin) -> None:
     with transaction.atomic():
-        scope.locked_tenant(group.tenant_id)
+        entities.locked_tenant(group.tenant_id)
         if group.apps.filter(pk=app.pk).exists():
             return
         if app.iam_groups.count() >= MAX_GROUPS_PER_USER:
             raise QuotaExceeded("The number of groups of a user", MAX_GROUPS_PER_USER)
         group.apps.add(app)
-        scope.record(origin, "iam_group.add", group, after={"user": app.name})
+        entities.record(origin, "iam_group.add", group, after={"user": app.name})
         announce(Changed.APP, app.pk)
 
 
 def remove(group: IamGroup, app: App, *, origin: Origin) -> None:
     with transaction.atomic():
-        scope.locked_tenant(group.tenant_id)
+        entities.locked_tenant(group.tenant_id)
         group.apps.remove(app)
-        scope.record(origin, "iam_group.remove", group, before={"user": app.name})
+        entities.record(origin, "iam_group.remove", group, before={"user": app.name})
         announce(Changed.APP, app.pk)

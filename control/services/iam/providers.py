@@ -9,7 +9,7 @@ from django.db import transaction
 
 from control.models import OpenIdProvider
 from control.services import audit
-from control.services.iam import scope
+from control.services.iam import entities
 from control.services.origin import Origin
 from dataplane.errors import AlreadyExists, InvalidArgument, QuotaExceeded
 
@@ -33,16 +33,16 @@ def create(
     if _URL.fullmatch(url) is None or len(url) > 255:
         raise InvalidArgument("url", url[:255], "it is the issuer's https:// address, without query and credentials.")
     with transaction.atomic():
-        tenant = scope.locked_tenant(tenant_id)
+        tenant = entities.locked_tenant(tenant_id)
         if tenant.open_id_providers.filter(url__endswith=url[url.index("://") :]).exists():
             raise AlreadyExists("provider", url)
-        scope.check_room(tenant.open_id_providers.all(), "OpenID Connect providers", MAX_PROVIDERS)
+        entities.check_room(tenant.open_id_providers.all(), "OpenID Connect providers", MAX_PROVIDERS)
         provider = OpenIdProvider.objects.create(
             tenant=tenant,
             url=url,
             client_ids=_check_client_ids(client_ids),
             thumbprints=_check_thumbprints(thumbprints),
-            tags=scope.check_tags(tags),
+            tags=entities.check_tags(tags),
         )
         _record(origin, "open_id_provider.create", provider, after=audit.snapshot(provider, *_AUDITED))
     return provider
@@ -64,7 +64,7 @@ def update(
         if thumbprints is not None:
             provider.thumbprints = _check_thumbprints(thumbprints)
         if tags is not None:
-            provider.tags = scope.check_tags(tags)
+            provider.tags = entities.check_tags(tags)
         provider.save(update_fields=["client_ids", "thumbprints", "tags"])
         _record(origin, "open_id_provider.update", provider, before=before, after=audit.snapshot(provider, *_AUDITED))
 

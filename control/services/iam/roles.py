@@ -8,8 +8,8 @@ from django.db import transaction
 
 from control.models import IamPolicy, IamRole
 from control.services import audit
-from control.services.iam import scope
-from control.services.iam.owned import check_length
+from control.services.iam import entities
+from control.services.iam.identity_policies import check_length
 from control.services.origin import Origin
 from dataplane.access.policy.identity import parse_trust_policy
 from dataplane.errors import InvalidArgument
@@ -36,23 +36,23 @@ def create(
     origin: Origin,
 ) -> IamRole:
     """Create a role. With `accountless`, the trust policy may name principals without an account."""
-    scope.check_name(name, "roleName", MAX_NAME)
+    entities.check_name(name, "roleName", MAX_NAME)
     _check_trust(trust_policy, accountless=accountless)
     with transaction.atomic():
-        tenant = scope.locked_tenant(tenant_id)
-        scope.check_free(tenant.iam_roles.all(), "role", name)
-        scope.check_room(tenant.iam_roles.all(), "roles", MAX_ROLES)
+        tenant = entities.locked_tenant(tenant_id)
+        entities.check_free(tenant.iam_roles.all(), "role", name)
+        entities.check_room(tenant.iam_roles.all(), "roles", MAX_ROLES)
         role = IamRole.objects.create(
             tenant=tenant,
             name=name,
-            path=scope.check_path(path),
+            path=entities.check_path(path),
             description=_check_description(description),
             trust_policy=trust_policy,
             max_session_seconds=_check_seconds(max_session_seconds),
-            tags=scope.check_tags(tags),
+            tags=entities.check_tags(tags),
             boundary=boundary,
         )
-        scope.record(origin, "iam_role.create", role, after=audit.snapshot(role, *_AUDITED))
+        entities.record(origin, "iam_role.create", role, after=audit.snapshot(role, *_AUDITED))
     return role
 
 
@@ -74,23 +74,23 @@ def update(
         if max_session_seconds is not None:
             role.max_session_seconds = _check_seconds(max_session_seconds)
         if tags is not None:
-            role.tags = scope.check_tags(tags)
+            role.tags = entities.check_tags(tags)
         if trust_policy is not None:
             _check_trust(trust_policy, accountless=accountless)
             role.trust_policy = trust_policy
         role.save(update_fields=["description", "max_session_seconds", "tags", "trust_policy"])
-        scope.record(origin, "iam_role.update", role, before=before, after=audit.snapshot(role, *_AUDITED))
-        scope.tell(role)
+        entities.record(origin, "iam_role.update", role, before=before, after=audit.snapshot(role, *_AUDITED))
+        entities.tell(role)
     return role
 
 
 def delete(role: IamRole, *, origin: Origin) -> None:
     """Delete a role, ending its sessions within a second. Raises `InUse` if it has policies."""
     with transaction.atomic():
-        scope.locked_tenant(role.tenant_id)
-        scope.check_bare(role)
-        scope.record(origin, "iam_role.delete", role, before=audit.snapshot(role, *_AUDITED))
-        scope.tell(role)
+        entities.locked_tenant(role.tenant_id)
+        entities.check_bare(role)
+        entities.record(origin, "iam_role.delete", role, before=audit.snapshot(role, *_AUDITED))
+        entities.tell(role)
         role.delete()
 
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from django.db import transaction
 
 from control.models import App, IamPolicy
-from control.services.iam import scope
+from control.services.iam import entities
 from control.services.origin import Origin
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.errors import AlreadyExists
@@ -19,15 +19,15 @@ MAX_NAME = 64
 def create(
     tenant_id: int, name: str, *, path: str, tags: Mapping[str, str], boundary: IamPolicy | None, origin: Origin
 ) -> App:
-    scope.check_name(name, "userName", MAX_NAME)
+    entities.check_name(name, "userName", MAX_NAME)
     _check_reserved(name)
     with transaction.atomic():
-        tenant = scope.locked_tenant(tenant_id)
-        scope.check_free(tenant.apps.all(), "user", name)
-        scope.check_room(tenant.apps.all(), "users", MAX_USERS)
-        checked = {"path": scope.check_path(path), "tags": scope.check_tags(tags)}
+        tenant = entities.locked_tenant(tenant_id)
+        entities.check_free(tenant.apps.all(), "user", name)
+        entities.check_room(tenant.apps.all(), "users", MAX_USERS)
+        checked = {"path": entities.check_path(path), "tags": entities.check_tags(tags)}
         app = App.objects.create(tenant=tenant, name=name, boundary=boundary, **checked)
-        scope.record(origin, "app.create", app, after={"name": name, **checked, "boundary": _name_of(boundary)})
+        entities.record(origin, "app.create", app, after={"name": name, **checked, "boundary": _name_of(boundary)})
     return app
 
 
@@ -35,15 +35,15 @@ def update(app: App, *, name: str | None, path: str | None, origin: Origin) -> N
     if name is not None:
         _check_reserved(name)
     siblings, changes = app.tenant.apps.all(), {"name": name, "path": path}
-    scope.move(app, siblings, "user", **changes, limit=MAX_NAME, action="app.update", origin=origin)
+    entities.move(app, siblings, "user", **changes, limit=MAX_NAME, action="app.update", origin=origin)
 
 
 def set_tags(app: App, tags: Mapping[str, str], *, origin: Origin) -> None:
     with transaction.atomic():
-        before, app.tags = app.tags, scope.check_tags(tags)
+        before, app.tags = app.tags, entities.check_tags(tags)
         app.save(update_fields=["tags"])
-        scope.record(origin, "app.update", app, before={"tags": before}, after={"tags": app.tags})
-        scope.tell(app)
+        entities.record(origin, "app.update", app, before={"tags": before}, after={"tags": app.tags})
+        entities.tell(app)
 
 
 def delete(app: App, *, origin: Origin) -> None:
@@ -52,10 +52,10 @@ def delete(app: App, *, origin: Origin) -> None:
     As in AWS, this raises `InUse` if the user has keys, groups or policies, whereas `apps.delete` cascades.
     """
     with transaction.atomic():
-        scope.locked_tenant(app.tenant_id)
-        scope.check_bare(app, credentials=app.credentials, groups=app.iam_groups)
-        scope.record(origin, "app.delete", app, before={"name": app.name, "path": app.path})
-        scope.tell(app)
+        entities.locked_tenant(app.tenant_id)
+        entities.check_bare(app, credentials=app.credentials, groups=app.iam_groups)
+        entities.record(origin, "app.delete", app, before={"name": app.name, "path": app.path})
+        entities.tell(app)
         app.delete()
 
 

@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from control.services.topology import held_shards
-from control.services.topology.held_shards import Count
+from control.services.topology import shard_counts
 from control.services.topology.lost_stores import lost_stores
-from dataplane import metrics
-from dataplane.metadata.redundancy import held_shards as counting
-from dataplane.metadata.redundancy.held_shards import NOTHING_SHORT, Shortage
+from control.services.topology.shard_counts import Count
+from dataplane.metadata.redundancy import shard_counts as counting
+from dataplane.metadata.redundancy.shard_counts import NOTHING_SHORT, Shortage
+from dataplane.telemetry import metrics
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +58,7 @@ def watch(region: str) -> None:
     Each node's background process calls this every `held_shards.EVERY_SECONDS`.
     """
     lost = lost_stores(region)
-    short = redundancy(lost, held_shards.look(lost)).short
+    short = redundancy(lost, shard_counts.look(lost)).short
     metrics.DEGRADED_OBJECTS.labels("some").set(short.degraded - short.no_redundancy)
     metrics.DEGRADED_OBJECTS.labels("none").set(short.no_redundancy - short.unreadable)
     metrics.DEGRADED_OBJECTS.labels("unreadable").set(short.unreadable)

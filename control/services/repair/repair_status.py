@@ -13,14 +13,14 @@ from datetime import UTC, datetime
 from django.db.models import Count, Min, Q
 
 from control.models import Store
-from control.services.repair import healing_pause, repair, repair_rate
-from control.services.repair.healing_pause import Pause
+from control.services.repair import repair, repair_pause, repair_rate
+from control.services.repair.repair_pause import Pause
 from control.services.topology.lost_stores import LostStore, find_lost
-from dataplane.contracts import StoreState
-from dataplane.jobs.measure_stores import FULL_BYTES
+from dataplane.contracts.values import StoreState
 from dataplane.jobs.redundancy.repair_plan import Unmet
 from dataplane.jobs.scans.pass_names import LOSSES, REBALANCE, orphans_name, scrub_name
 from dataplane.jobs.scans.passes import PassState
+from dataplane.jobs.store_metrics import FULL_BYTES
 from dataplane.metadata.models import TaskRow
 from dataplane.metadata.models.fields import ClockTimestamp
 from dataplane.metadata.tasks.kinds import TaskKind
@@ -282,7 +282,7 @@ def status(region: str) -> RepairStatus:
         queue=_queue(),
         failing=_failing(),
         repairs_per_second=repair_rate.per_second(now),
-        pause=healing_pause.current(region),
+        pause=repair_pause.current(region),
     )
 
 
@@ -313,7 +313,7 @@ def glance(region: str) -> Glance:
         unreadable=any(Unmet.TOO_FEW_GOOD in (error or "") for error in errors),
         lost=lost,
         full=taking.filter(last_seen_at__isnull=False, free_bytes__lt=FULL_BYTES).count(),
-        paused=healing_pause.current(region) is not None,
+        paused=repair_pause.current(region) is not None,
         single_store=Store.objects.filter(region__name=region).exclude(state=StoreState.REMOVED).count() == 1,
     )
 

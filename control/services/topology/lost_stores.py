@@ -9,7 +9,7 @@ from typing import Final
 from control.deployment import installed_if_any
 from control.models import Store
 from control.services.topology.nodes import AWAY_SECONDS
-from dataplane.contracts import StoreState
+from dataplane.contracts.values import StoreState
 from dataplane.shards.store_health import FaultReason
 
 HEALTHY: Final = "ok"

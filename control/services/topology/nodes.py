@@ -16,7 +16,7 @@ from control.naming import validate_region_name
 from control.services import audit
 from control.services.lookup import region_named
 from control.services.origin import Origin
-from dataplane.contracts import StoreRecord, StoreState
+from dataplane.contracts.values import StoreRecord, StoreState
 from dataplane.errors import InvalidArgument, NodeRemoved, NoSuchResource, QuotaExceeded
 
 STORE_NUMBER_LIMIT = 32_767

@@ -14,9 +14,9 @@ from control.services import audit
 from control.services.lookup import region_named
 from control.services.origin import Origin
 from control.services.topology.nodes import weight_of
-from dataplane.contracts import StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.values import StoreCondition, StoreRecord, StoreState
 from dataplane.errors import InvalidArgument, NoSuchResource
-from dataplane.shards.placing import fitting_profiles
+from dataplane.shards.store_selection import fitting_profiles
 from dataplane.transport.base import StoreSpace
 
 MOST_WEIGHT = 1e6

@@ -15,7 +15,7 @@ from functools import partial
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Any, Final
 
-from dataplane.access.policy.catalogue import actions_with, normal_key
+from dataplane.access.policy.catalog import actions_with, normal_key
 from dataplane.access.policy.patterns import Doubt, Pattern, Values
 from dataplane.errors import MalformedPolicy
 

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from dataplane.access.policy.catalogue import EXISTING_TAG, REQUEST_TAG, REQUEST_TAG_KEYS
+from dataplane.access.policy.catalog import EXISTING_TAG, REQUEST_TAG, REQUEST_TAG_KEYS
 from dataplane.access.policy.conditions import Condition, Effect
 from dataplane.access.policy.patterns import Pattern, Values
 from dataplane.access.policy.principals import NOBODY, Principals
-from dataplane.contracts import Principal
+from dataplane.contracts.values import Principal
 
 ARN_PREFIX: Final = "arn:aws:s3:::"
 
@@ -86,7 +86,7 @@ class Statement:
 class Policy:
     statements: tuple[Statement, ...]
     is_public: bool
-    """Whether S3 would consider the policy public. See `publicity.py`."""
+    """Whether S3 would consider the policy public. See `public_check.py`."""
 
     def judge(self, question: Question) -> Effect | None:
         """Return DENY if any action is denied, ALLOW if all are allowed, and None otherwise."""

@@ -23,8 +23,8 @@ from dataplane.access.policy.parse import load_document
 from dataplane.access.policy.patterns import Pattern
 from dataplane.access.policy.principals import EVERYONE, parse_principals
 from dataplane.access.policy.scope import KeyScope, scope_of_policy
+from dataplane.contracts.identity import Standing
 from dataplane.errors import MalformedPolicy
-from dataplane.identity import Standing
 from dataplane.metadata.listings.key_ranges import Ranges
 
 logger = logging.getLogger(__name__)

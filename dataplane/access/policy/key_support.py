@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
-from dataplane.access.policy.catalogue import KEYS_AS_WRITTEN, WITH_TAG, actions_with
+from dataplane.access.policy.catalog import KEYS_AS_WRITTEN, WITH_TAG, actions_with
 from dataplane.access.policy.conditions import Condition, Effect
 from dataplane.access.policy.document import Statement
 from dataplane.errors import MalformedPolicy

@@ -12,13 +12,13 @@ from collections.abc import Iterable
 from functools import lru_cache
 from typing import Any, Final, NoReturn
 
-from dataplane.access.policy.catalogue import ACTIONS, Target
+from dataplane.access.policy.catalog import ACTIONS, Target
 from dataplane.access.policy.conditions import Condition, Effect, parse_condition
 from dataplane.access.policy.document import ARN_PREFIX, Policy, Statement
 from dataplane.access.policy.key_support import require_supported
 from dataplane.access.policy.patterns import Pattern
 from dataplane.access.policy.principals import Principals, parse_principals
-from dataplane.access.policy.publicity import is_public
+from dataplane.access.policy.public_check import is_public
 from dataplane.errors import MalformedPolicy
 
 MAX_POLICY_BYTES: Final = 20 * 1024

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from dataplane.access.policy.catalogue import VARIABLES, actions_with, normal_key
+from dataplane.access.policy.catalog import VARIABLES, actions_with, normal_key
 from dataplane.errors import MalformedPolicy
 
 

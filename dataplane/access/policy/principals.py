@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Final
 
-from dataplane.contracts import Principal
+from dataplane.contracts.identity import PrincipalKind
+from dataplane.contracts.values import Principal
 from dataplane.errors import MalformedPolicy
-from dataplane.identity import PrincipalKind
 
 _NAME: Final = r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}"
 _WORD: Final = r"[\w+=,.@-]{1,128}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from dataplane.access.policy.catalogue import EXISTING_TAG
+from dataplane.access.policy.catalog import EXISTING_TAG
 from dataplane.access.policy.conditions import Effect
 from dataplane.access.policy.document import ARN_PREFIX, Policy, Question, Statement
 from dataplane.access.policy.patterns import Wildcard

@@ -8,11 +8,11 @@ from __future__ import annotations
 import logging
 from collections.abc import Sequence
 
-from dataplane import metrics
-from dataplane.jobs.leased import LeaseKeeper
-from dataplane.leases.state import HeldLease
-from dataplane.metadata.uploads.upload_upkeep import OldUpload, UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import OldUpload, UploadUpkeep
+from dataplane.tasks.lease_state import HeldLease
+from dataplane.tasks.leased import LeaseKeeper
 from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from uuid import UUID
 
-from dataplane import metrics
-from dataplane.contracts import BlobRecord
-from dataplane.failpoints import hit
+from dataplane.contracts.values import BlobRecord
 from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.runtime.backoff import Backoff
+from dataplane.runtime.failpoints import hit
 from dataplane.tasks.registry import Payload, Postponed, TaskKind
 from dataplane.tasks.rules import RetryPolicy
+from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardTransport
 
 KIND = "DeleteObject"

@@ -8,7 +8,7 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from dataplane.clock import SYSTEM_CLOCK, Clock
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.shards.layout import TEMPORARY_DIRECTORY
 from dataplane.tasks.registry import PeriodicJob
 

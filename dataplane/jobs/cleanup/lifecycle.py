@@ -12,12 +12,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Protocol
 
-from dataplane import metrics
-from dataplane.contracts import STORAGE_CLASSES, BucketRecord
+from dataplane.contracts.values import STORAGE_CLASSES, BucketRecord
 from dataplane.errors import NoSuchBucket
 from dataplane.jobs.scans.passes import PassKeeper, PassState, Progress
 from dataplane.lifecycle.document import UnreadableRulesError, read_configuration
-from dataplane.lifecycle.replication import Replication
 from dataplane.lifecycle.rules import (
     DAY_SECONDS,
     Calendar,
@@ -31,9 +29,11 @@ from dataplane.lifecycle.rules import (
     upload_expiry,
 )
 from dataplane.metadata.listings.inventory import Inventory, Place, UploadPlace
-from dataplane.metadata.uploads.upload_upkeep import UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
 from dataplane.metadata.versions.expiry import Change, ExpiryRows, Outcome, SeenVersion
+from dataplane.replication.rules import Replication
 from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 

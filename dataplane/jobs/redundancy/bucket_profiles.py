@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Protocol
 
-from dataplane.contracts import Profile
+from dataplane.contracts.values import Profile
 from dataplane.erasure.profile import parse_profile
-from dataplane.leases.state import HeldLease
+from dataplane.tasks.lease_state import HeldLease
 
 _BUCKET = "bucket/"
 

@@ -13,12 +13,12 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from typing import Protocol
 from uuid import UUID
 
-from dataplane import metrics
-from dataplane.contracts import BlobRecord, RepairReason, StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.values import BlobRecord, RepairReason, StoreCondition, StoreRecord, StoreState
 from dataplane.jobs.redundancy.repair_plan import has_place
 from dataplane.jobs.scans.findings import Reports
 from dataplane.jobs.scans.passes import PassKeeper, PassState, Progress
 from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 

@@ -17,20 +17,20 @@ from dataclasses import replace
 from typing import Protocol
 from uuid import UUID
 
-from dataplane import metrics
-from dataplane.contracts import BlobRecord, StoreCondition, StoreRecord
+from dataplane.contracts.values import BlobRecord, StoreCondition, StoreRecord
 from dataplane.erasure.stripes import Stripes
-from dataplane.failpoints import hit
-from dataplane.jobs.leased import LeaseLostError
 from dataplane.jobs.redundancy.bucket_profiles import BucketProfiles
 from dataplane.jobs.redundancy.recode import Recode
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassInterrupted, PassKeeper, PassState, Progress
 from dataplane.placement.balance import better_places
-from dataplane.shards.copying import copy_shard
+from dataplane.runtime.failpoints import hit
 from dataplane.shards.inspect import ShardState, inspect_shard
+from dataplane.shards.shard_copy import copy_shard
+from dataplane.tasks.leased import LeaseLostError
 from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure, ShardTransport
 
 logger = logging.getLogger(__name__)

@@ -14,23 +14,23 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Protocol
 
-from dataplane import metrics
-from dataplane.contracts import BlobRecord, Profile, StoreRecord
+from dataplane.contracts.values import BlobRecord, Profile, StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import BrokenSeal
 from dataplane.erasure.stripes import Stripes
 from dataplane.errors import EncryptionKeyMissing, OperationAborted
-from dataplane.failpoints import hit
 from dataplane.jobs.redundancy.throttle import Throttle
-from dataplane.leases.state import HeldLease
 from dataplane.objects.digests import ContentHash
 from dataplane.placement.domains import domain_count, spread
 from dataplane.placement.rendezvous import ranked
+from dataplane.runtime.failpoints import hit
 from dataplane.shards.blob_ids import recoded_id
 from dataplane.shards.inspect import ShardState, inspect_shard
-from dataplane.shards.placing import better_profiles, fitting_profiles
 from dataplane.shards.rebuild import TooFewFragmentsError
 from dataplane.shards.recoding import Proof, recode_shards
+from dataplane.shards.store_selection import better_profiles, fitting_profiles
+from dataplane.tasks.lease_state import HeldLease
+from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure, ShardTransport
 
 logger = logging.getLogger(__name__)

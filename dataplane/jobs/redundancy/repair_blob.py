@@ -15,18 +15,18 @@ from dataclasses import replace
 from typing import Protocol
 from uuid import UUID
 
-from dataplane import metrics
-from dataplane.contracts import BlobRecord, RepairReason, StoreCondition
+from dataplane.contracts.values import BlobRecord, RepairReason, StoreCondition
 from dataplane.erasure.stripes import Stripes
-from dataplane.failpoints import hit
 from dataplane.jobs.redundancy.repair_plan import RepairPlan, Unmet, plan_repair
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.runtime.backoff import Backoff
+from dataplane.runtime.failpoints import hit
 from dataplane.shards.fragments import TooFewFragmentsError
 from dataplane.shards.inspect import ShardFinding, ShardState, inspect_shard
 from dataplane.shards.rebuild import rebuild_shards
 from dataplane.tasks.registry import FailedWithPriority, Payload, TaskKind
 from dataplane.tasks.rules import RetryPolicy
+from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardTransport, StoreHasNoRoom
 
 logger = logging.getLogger(__name__)

@@ -11,7 +11,7 @@ import enum
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from dataplane.contracts import BlobRecord, StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.values import BlobRecord, StoreCondition, StoreRecord, StoreState
 from dataplane.placement.domains import spread
 from dataplane.placement.rendezvous import ranked
 from dataplane.shards.inspect import ShardState

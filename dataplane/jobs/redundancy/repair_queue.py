@@ -15,10 +15,10 @@ from dataclasses import dataclass
 from typing import Protocol
 from uuid import UUID
 
-from dataplane import metrics
-from dataplane.clock import SYSTEM_CLOCK, Clock
-from dataplane.contracts import RepairReason
+from dataplane.contracts.values import RepairReason
 from dataplane.erasure.profile import MAX_SHARDS
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
+from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 

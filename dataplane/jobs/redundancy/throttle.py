@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
-from dataplane.clock import SYSTEM_CLOCK, Clock
-from dataplane.token_bucket import TokenBucket
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
+from dataplane.runtime.token_bucket import TokenBucket
 
 
 class Throttle:

@@ -17,13 +17,13 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Protocol
 from uuid import UUID
 
-from dataplane import metrics
 from dataplane.erasure.stripes import Stripes
 from dataplane.jobs.scans.findings import REASONS, BlobRows, KnownBlob, Reports
 from dataplane.jobs.scans.pass_names import LOSSES
 from dataplane.jobs.scans.passes import LOOK_EVERY_SECONDS, PassKeeper, PassState, Progress
 from dataplane.shards.inspect import ShardState, state_of
 from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure, ShardName, ShardTransport, StoreFailed
 
 logger = logging.getLogger(__name__)

@@ -30,7 +30,6 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Protocol, TypeVar
 from uuid import UUID
 
-from dataplane import metrics
 from dataplane.jobs.scans.findings import REASONS, BlobRows, KnownBlob, Reports
 from dataplane.jobs.scans.orphan_rules import OrphanRules, Suspects
 from dataplane.jobs.scans.pass_names import REMOVE_ORPHANS, orphans_name
@@ -41,8 +40,9 @@ from dataplane.shards.snapshot_ids import is_snapshot_id
 from dataplane.shards.sweep_mark import raise_mark, read_mark
 from dataplane.shards.walk import FoundShard, StoreWalk, in_bunches, parse_shard
 from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
+from dataplane.transport.background_executor import QuietLane
 from dataplane.transport.base import ShardTransport, StoreFailed
-from dataplane.transport.quiet_lane import QuietLane
 
 logger = logging.getLogger(__name__)
 

@@ -12,10 +12,10 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any, Protocol
 
-from dataplane.clock import SYSTEM_CLOCK, Clock
-from dataplane.jobs.leased import LeaseKeeper, LeaseLostError
-from dataplane.jobs.leased import LeaseRows as LeaseTable
-from dataplane.leases.state import HeldLease
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
+from dataplane.tasks.lease_state import HeldLease
+from dataplane.tasks.leased import LeaseKeeper, LeaseLostError
+from dataplane.tasks.leased import LeaseRows as LeaseTable
 from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
 
 logger = logging.getLogger(__name__)

@@ -13,8 +13,7 @@ import logging
 from collections.abc import Sequence
 from uuid import UUID
 
-from dataplane import metrics
-from dataplane.contracts import BlobRecord
+from dataplane.contracts.values import BlobRecord
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.findings import REASONS, BlobRows, KnownBlob, Reports
 from dataplane.jobs.scans.pass_names import scrub_name
@@ -23,8 +22,9 @@ from dataplane.shards.files import ShardFile, StoreDirectory
 from dataplane.shards.inspect import ShardFinding, ShardState, inspect_source
 from dataplane.shards.walk import FoundShard, StoreWalk, in_bunches, parse_shard
 from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
+from dataplane.transport.background_executor import QuietLane
 from dataplane.transport.base import Extent, StoreFailed
-from dataplane.transport.quiet_lane import QuietLane
 
 logger = logging.getLogger(__name__)
 

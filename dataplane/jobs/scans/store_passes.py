@@ -10,9 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
-from dataplane.clock import SYSTEM_CLOCK, Clock
-from dataplane.contracts import StoreRecord
-from dataplane.jobs.leased import LeaseKeeper
+from dataplane.contracts.values import StoreRecord
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.findings import Reports
 from dataplane.jobs.scans.losses import LossRows, LossSweep
@@ -20,11 +18,13 @@ from dataplane.jobs.scans.orphan_rules import OrphanRules
 from dataplane.jobs.scans.orphans import OrphanRows, OrphanSweep
 from dataplane.jobs.scans.passes import PassKeeper, PassRows
 from dataplane.jobs.scans.scrub import ScrubStore
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.walk import StoreWalk
+from dataplane.tasks.leased import LeaseKeeper
 from dataplane.tasks.registry import PeriodicJob
+from dataplane.transport.background_executor import QuietLane
 from dataplane.transport.base import ShardFailure, ShardTransport
-from dataplane.transport.quiet_lane import QuietLane
 
 MARK_SECONDS = 2.0
 """The timeout for reading a store's marker."""

@@ -13,12 +13,12 @@ from functools import partial
 from typing import NamedTuple, Protocol, TypeVar
 from uuid import UUID
 
-from dataplane.contracts import BlobRecord, InlineBody, ObjectVersion, PartRecord
+from dataplane.contracts.values import BlobRecord, InlineBody, ObjectVersion, PartRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import BrokenSeal
 from dataplane.errors import EncryptionKeyMissing
-from dataplane.jobs.verify.blob_proof import LOOKS, BlobChangedError, BlobProver
-from dataplane.jobs.verify.content_proof import PartsProof, RunProof
+from dataplane.jobs.verify.blob_check import LOOKS, BlobChangedError, BlobProver
+from dataplane.jobs.verify.content_check import PartsProof, RunProof
 from dataplane.jobs.verify.verdicts import WELL, Depth, Finding, Redundancy, Totals, Verdict, VerdictSum
 from dataplane.metadata.listings.inventory import OpenUpload, Place, UploadPlace
 

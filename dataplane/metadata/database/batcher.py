@@ -12,8 +12,8 @@ from collections.abc import Awaitable, Callable, Hashable, Sequence
 from dataclasses import dataclass
 from typing import Generic, TypeVar, cast
 
-from dataplane import tracing
 from dataplane.errors import Overloaded, Unavailable
+from dataplane.telemetry import tracing
 
 Item = TypeVar("Item")
 Outcome = TypeVar("Outcome")

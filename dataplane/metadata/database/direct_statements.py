@@ -21,7 +21,7 @@ from psycopg.generators import fetch_many
 from psycopg.pq import ExecStatus, Format
 from psycopg.rows import TupleRow
 
-from dataplane.metadata.database import patient_connection
+from dataplane.metadata.database import timeout_connection
 
 MAX_PREPARED: Final = 100
 """The maximum number of prepared statements per connection, the same as psycopg's.
@@ -67,7 +67,7 @@ class DirectStatements:
     Call `rest` before using the connection in any other way.
     """
 
-    def __init__(self, connection: patient_connection.AsyncPatientConnection) -> None:
+    def __init__(self, connection: timeout_connection.AsyncPatientConnection) -> None:
         self._connection = connection
         self._pgconn = connection.pgconn
         self._loop = asyncio.get_running_loop()
@@ -163,7 +163,7 @@ class DirectStatements:
             loop.add_writer(self._socket, self._send)
         self._asked_at = loop.time()
         if self._timer is None:
-            self._timer = loop.call_later(patient_connection.SILENT_SECONDS, self._look)
+            self._timer = loop.call_later(timeout_connection.SILENT_SECONDS, self._look)
         self._answer = loop.create_future()
         result = await self._answer
         if result.status == ExecStatus.FATAL_ERROR:
@@ -211,10 +211,10 @@ class DirectStatements:
         self._timer = None
         if self._answer is None:
             return
-        silent_seconds = patient_connection.SILENT_SECONDS
+        silent_seconds = timeout_connection.SILENT_SECONDS
         left_seconds = self._asked_at + silent_seconds - self._loop.time()
         if left_seconds > 0:
             self._timer = self._loop.call_later(left_seconds, self._look)
             return
-        self._fail(patient_connection.ServerSilent(f"no answer for {silent_seconds:g} s"))
+        self._fail(timeout_connection.ServerSilent(f"no answer for {silent_seconds:g} s"))
         self._pgconn.finish()

@@ -23,13 +23,12 @@ from psycopg.pq import TransactionStatus
 from psycopg.rows import TupleRow
 from psycopg_pool import AsyncConnectionPool, PoolClosed, PoolTimeout, TooManyRequests
 
-from dataplane import metrics, tracing
 from dataplane.errors import DomainError, InvalidArgument, MetadataUnavailable, OperationAborted, Overloaded
-from dataplane.failpoints import hit
 from dataplane.metadata.database import session_settings
 from dataplane.metadata.database.arrays import register_types
 from dataplane.metadata.database.direct_statements import DirectStatements
-from dataplane.metadata.database.patient_connection import (
+from dataplane.metadata.database.slow_queries import Threshold, say_slow, shown
+from dataplane.metadata.database.timeout_connection import (
     RECONNECT_SECONDS,
     SERVER_OPTIONS,
     AsyncPatientConnection,
@@ -37,7 +36,8 @@ from dataplane.metadata.database.patient_connection import (
     ServerSilent,
     is_lost,
 )
-from dataplane.metadata.database.slow_queries import Threshold, say_slow, shown
+from dataplane.runtime.failpoints import hit
+from dataplane.telemetry import metrics, tracing
 
 logger = logging.getLogger(__name__)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dataplane.log_lines import Destination, Lines, Source, TakenLines
+from dataplane.contracts.log_lines import Destination, Lines, Source, TakenLines
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import ACCESS_LOG, statement

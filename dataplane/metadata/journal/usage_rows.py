@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 
+from dataplane.contracts.tenant_limits import Held
 from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import (
@@ -21,7 +22,6 @@ from dataplane.metadata.journal.horizon import ANY_TIME, made_since
 from dataplane.metadata.journal.journal_reader import IN_PAGE, JournalReader, Stretch, bounds, within
 from dataplane.metadata.journal.usage_recount import is_wanted, recount
 from dataplane.metadata.tasks.lease_guard import Lease
-from dataplane.tenant_limits import Held
 
 NAME = "usage"
 

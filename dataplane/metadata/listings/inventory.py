@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from dataplane.contracts import BlobRecord, ObjectVersion, PartRecord
+from dataplane.contracts.values import BlobRecord, ObjectVersion, PartRecord
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import (
     BLOB,
@@ -32,7 +32,7 @@ from dataplane.metadata.versions.rows import (
     read_part,
     read_version,
 )
-from dataplane.metrics import DATABASE_LIST
+from dataplane.telemetry.metrics import DATABASE_LIST
 
 VERSIONS_AT_ONCE = 64
 """The number of versions per page. Each can hold an inline body of up to 1 MiB in memory."""

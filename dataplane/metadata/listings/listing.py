@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.pages import ListedObject, ObjectPage
+from dataplane.contracts.values import BucketRecord
 from dataplane.metadata.database.replica import Reads
 from dataplane.metadata.database.tables import OBJECT_VERSION, columns, statement
 from dataplane.metadata.listings.keyspace import before_nul
 from dataplane.metadata.listings.skip_scan import walk_entries, walk_parameters
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.metadata.versions.rows import STANDARD, read_checksum
-from dataplane.metrics import DATABASE_LIST
-from dataplane.pages import ListedObject, ObjectPage
+from dataplane.telemetry.metrics import DATABASE_LIST
 
 _LISTED = columns(
     ObjectVersionRow,

@@ -11,7 +11,8 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from dataplane.contracts import NULL_VERSION, BucketRecord
+from dataplane.contracts.pages import ListedVersion, VersionPage
+from dataplane.contracts.values import NULL_VERSION, BucketRecord
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.database.replica import Reads
 from dataplane.metadata.database.tables import OBJECT_VERSION, columns, statement
@@ -20,8 +21,7 @@ from dataplane.metadata.listings.skip_scan import walk_entries, walk_parameters
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.metadata.versions.rows import STANDARD, read_checksum
 from dataplane.metadata.versions.version_ids import created_of, is_version_id
-from dataplane.metrics import DATABASE_LIST
-from dataplane.pages import ListedVersion, VersionPage
+from dataplane.telemetry.metrics import DATABASE_LIST
 
 _LISTED = columns(
     ObjectVersionRow,

@@ -1,4 +1,4 @@
-"""The models of the regional database. Their rows are written only by the SQL in `dataplane.metadata`."""
+"""The models of the regional database. Their rows are written only by the SQL in `dataplane`."""
 
 from __future__ import annotations
 

@@ -46,7 +46,7 @@ class ObjectVersionRow(AttributeColumns, ChecksumColumns):
     replication = models.TextField(null=True)
     """The `ReplicationStatus`, or NULL if no rule applied to the version or it awaits its first replication."""
     replication_state = models.JSONField(null=True)
-    """The version's replicas and the reason for a replication failure. See `dataplane.lifecycle.replica_state`."""
+    """The version's replicas and the reason for a replication failure. See `dataplane.replication.replica_state`."""
 
     class Meta:
         db_table = "object_version"

@@ -30,7 +30,9 @@ class StatisticsRow(models.Model):
     minutes = models.SmallIntegerField()
     subject = models.TextField(db_collation="C")
     latencies = RealArrayField(null=True)
-    """The request counts per bin of `dataplane.traffic.LATENCY_SECONDS` without trailing zeros, or NULL if none."""
+    """The request counts per bin of `dataplane.telemetry.traffic.LATENCY_SECONDS` without trailing zeros, or NULL if
+    none.
+    """
 
     class Meta:
         db_table = "statistics"

@@ -1,1 +1,1 @@
-"""Database queries for repair, re-encoding, backup and replication."""
+"""Database queries for repair, re-encoding and backup."""

@@ -14,7 +14,7 @@ from dataplane.metadata.database.arrays import Int8Array, TextArray, TimeArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BUCKET_USAGE, JOURNAL_CURSOR, STATISTICS, statement
 from dataplane.metadata.tasks.lease_guard import Lease, write_under
-from dataplane.traffic import REGION, Tally, bucket_subject, tenant_subject
+from dataplane.telemetry.traffic import REGION, Tally, bucket_subject, tenant_subject
 
 MINUTES: Final = 10
 HOURS_MINUTES: Final = 240

@@ -16,7 +16,7 @@ Result = TypeVar("Result")
 
 
 class Lease(Protocol):
-    """The name and fencing token of a lease, as provided by `dataplane.leases.state.HeldLease`."""
+    """The name and fencing token of a lease, as provided by `dataplane.tasks.lease_state.HeldLease`."""
 
     @property
     def name(self) -> str: ...

@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final, TypeVar
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.guards import Fence
+from dataplane.contracts.values import BucketRecord
 from dataplane.errors import LeaseHeld, LeaseLost, Overloaded, QuotaExceeded
-from dataplane.guards import Fence
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import USER_LEASE, statement
 

@@ -10,7 +10,9 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from dataplane.contracts import (
+from dataplane.contracts.guards import original_of
+from dataplane.contracts.pages import PartPage
+from dataplane.contracts.values import (
     NULL_VERSION,
     BucketRecord,
     ChecksumAlgorithm,
@@ -23,18 +25,12 @@ from dataplane.contracts import (
     WriteConditions,
 )
 from dataplane.errors import ChangedSince, InvalidPart, NoSuchBucket, NoSuchUpload
-from dataplane.guards import original_of
 from dataplane.metadata.database.arrays import Int8Array, UuidArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, UPLOAD, UPLOAD_PART, VERSION_PART, columns, statement
 from dataplane.metadata.models import BlobRow, UploadPartRow, UploadRow
 from dataplane.metadata.tasks.kinds import JournalKind
-from dataplane.metadata.versions.commit import committed, content_columns, place, require, write
-from dataplane.metadata.versions.group_payloads import require_unreferenced
-from dataplane.metadata.versions.guards import require_guards
-from dataplane.metadata.versions.key_lock import hold_key
-from dataplane.metadata.versions.object_lock import retained
-from dataplane.metadata.versions.release import (
+from dataplane.metadata.versions.blob_refs import (
     ADD_BLOBS,
     RELEASE_BLOBS,
     RELEASE_UPLOAD_PARTS,
@@ -42,6 +38,11 @@ from dataplane.metadata.versions.release import (
     owe_shards,
     share_blobs,
 )
+from dataplane.metadata.versions.commit import committed, content_columns, place, require, write
+from dataplane.metadata.versions.group_payloads import require_unreferenced
+from dataplane.metadata.versions.guards import require_guards
+from dataplane.metadata.versions.key_lock import hold_key
+from dataplane.metadata.versions.object_lock import retained
 from dataplane.metadata.versions.rows import (
     ATTRIBUTE_FIELDS,
     BLOB_FIELDS,
@@ -52,8 +53,7 @@ from dataplane.metadata.versions.rows import (
     read_part,
 )
 from dataplane.metadata.versions.version_ids import new_id
-from dataplane.metrics import DATABASE_LIST
-from dataplane.pages import PartPage
+from dataplane.telemetry.metrics import DATABASE_LIST
 
 UPLOAD_FIELDS = ("upload_id", "key", "created", "checksum_algorithm", "checksum_type", *ATTRIBUTE_FIELDS)
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from dataplane.contracts import BucketRecord, UploadRecord
+from dataplane.contracts.pages import UploadPage
+from dataplane.contracts.values import BucketRecord, UploadRecord
 from dataplane.metadata.database.replica import Reads
 from dataplane.metadata.database.tables import UPLOAD, columns, statement
 from dataplane.metadata.listings.keyspace import before_nul, common_prefix
 from dataplane.metadata.listings.skip_scan import walk_entries, walk_parameters
 from dataplane.metadata.models import UploadRow
 from dataplane.metadata.uploads.multipart import UPLOAD_FIELDS, read_upload
-from dataplane.metrics import DATABASE_LIST
-from dataplane.pages import UploadPage
+from dataplane.telemetry.metrics import DATABASE_LIST
 
 _LISTED = columns(UploadRow, *UPLOAD_FIELDS)
 _KEY = UPLOAD_FIELDS.index("key")

@@ -8,9 +8,9 @@ from __future__ import annotations
 import enum
 from collections.abc import Mapping, Sequence
 
-from dataplane.contracts import Encryption, NewVersion
+from dataplane.contracts.values import Encryption, NewVersion
 from dataplane.metadata.database.arrays import ByteaArray, Int8Array, PgArray, TextArray, UuidArray
-from dataplane.metadata.versions.release import blob_parameters
+from dataplane.metadata.versions.blob_refs import blob_parameters
 from dataplane.metadata.versions.rows import json_or_none, other_headers, storage_class_or_none
 
 

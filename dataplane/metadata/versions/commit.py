@@ -10,7 +10,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from dataplane.contracts import (
+from dataplane.contracts.guards import Guards, import_of, original_of
+from dataplane.contracts.values import (
     NULL_VERSION,
     BlobRecord,
     BucketRecord,
@@ -22,7 +23,6 @@ from dataplane.contracts import (
     WriteKind,
 )
 from dataplane.errors import PreconditionFailed
-from dataplane.guards import Guards, import_of, original_of
 from dataplane.metadata.database.arrays import Int8Array, TextArray, UuidArray
 from dataplane.metadata.database.pool import Connection, RacedError
 from dataplane.metadata.database.tables import (
@@ -35,12 +35,7 @@ from dataplane.metadata.database.tables import (
 )
 from dataplane.metadata.models import ObjectVersionRow, VersionPartRow
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
-from dataplane.metadata.versions.conditions import require_for_write
-from dataplane.metadata.versions.group_payloads import require_unreferenced
-from dataplane.metadata.versions.guards import keep_put, require_guards
-from dataplane.metadata.versions.key_lock import TICK, HeldKey, HeldRow, hold_key
-from dataplane.metadata.versions.object_lock import retained
-from dataplane.metadata.versions.release import (
+from dataplane.metadata.versions.blob_refs import (
     ADD_BLOBS,
     HOLD_BLOBS,
     RELEASE_BLOBS,
@@ -49,6 +44,11 @@ from dataplane.metadata.versions.release import (
     owe_shards,
     share_blobs,
 )
+from dataplane.metadata.versions.conditions import require_for_write
+from dataplane.metadata.versions.group_payloads import require_unreferenced
+from dataplane.metadata.versions.guards import keep_put, require_guards
+from dataplane.metadata.versions.key_lock import TICK, HeldKey, HeldRow, hold_key
+from dataplane.metadata.versions.object_lock import retained
 from dataplane.metadata.versions.replicas import admit_import, is_latest, raise_newer
 from dataplane.metadata.versions.rows import attribute_parameters, checksum_parameters, checksum_type_or_none
 from dataplane.metadata.versions.version_ids import created_of, new_id

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from dataplane.contracts import BucketRecord, DeleteItem
+from dataplane.contracts.values import BucketRecord, DeleteItem
 from dataplane.errors import ObjectLocked
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
@@ -20,11 +20,11 @@ from dataplane.metadata.listings.inventory import PAGE_OF_VERSIONS, Place, page_
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus, TaskKind
 from dataplane.metadata.tasks.lease_guard import Lease, write_under
-from dataplane.metadata.versions.in_place import change_row
 from dataplane.metadata.versions.key_lock import hold_key
 from dataplane.metadata.versions.put_batch_versioned import LOCK_KEYS
 from dataplane.metadata.versions.removal import delete_held
-from dataplane.metrics import DATABASE_LIST
+from dataplane.metadata.versions.row_updates import change_row
+from dataplane.telemetry.metrics import DATABASE_LIST
 
 _SEEN_FIELDS = (
     "id",

@@ -11,13 +11,13 @@ import base64
 import re
 from typing import Final
 
-from dataplane.contracts import Checksum, ChecksumAlgorithm, NewVersion
+from dataplane.contracts.seals import SealKind
+from dataplane.contracts.values import Checksum, ChecksumAlgorithm, NewVersion
 from dataplane.crypto.object_keys import ObjectKey
 from dataplane.errors import ObjectLocked
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import PERSONALDB_ENTRY, PERSONALDB_GROUP, statement
 from dataplane.metadata.versions.key_lock import HeldKey
-from dataplane.seals import SealKind
 
 _PAYLOAD_KEY: Final = re.compile(r"(?P<group>.+)/(?P<kind>changeset|schema|snapshot)-(?P<hash>[0-9a-f]{64})", re.DOTALL)
 

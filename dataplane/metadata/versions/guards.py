@@ -5,9 +5,9 @@ The key's lock serializes two puts with the same token. If their keys differ, th
 
 from __future__ import annotations
 
-from dataplane.contracts import BucketRecord, Committed, NewVersion, WriteConditions
+from dataplane.contracts.guards import FormerPut, Guards, PutBefore, PutToken
+from dataplane.contracts.values import BucketRecord, Committed, NewVersion, WriteConditions
 from dataplane.errors import PreconditionFailed, TokenReused
-from dataplane.guards import FormerPut, Guards, PutBefore, PutToken
 from dataplane.metadata.database.pool import Connection, MetadataPool, RacedError
 from dataplane.metadata.database.tables import OBJECT_VERSION, PUT_TOKEN, statement
 from dataplane.metadata.tasks.user_lease_rows import require_fence

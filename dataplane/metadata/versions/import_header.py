@@ -11,8 +11,8 @@ from datetime import UTC, datetime
 from typing import Final
 from urllib.parse import parse_qsl, urlencode
 
-from dataplane.contracts import NULL_VERSION
-from dataplane.guards import ImportedVersion, Observed
+from dataplane.contracts.guards import ImportedVersion, Observed
+from dataplane.contracts.values import NULL_VERSION
 from dataplane.metadata.versions.version_ids import can_keep
 
 _FIELDS: Final = frozenset(("id", "created", "current", "replaces", "default-retention", "noncurrent"))

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from dataplane.contracts import NULL_VERSION, BucketRecord, DefaultRetention, LockMode, Versioning
+from dataplane.contracts.values import NULL_VERSION, BucketRecord, DefaultRetention, LockMode, Versioning
 from dataplane.errors import NoSuchBucket, ObjectLocked
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import BUCKET_STATE, INDEXED_BY_ID, OBJECT_VERSION, columns, statement

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from dataplane.contracts import NULL_VERSION, ObjectVersion, PartRecord
+from dataplane.contracts.values import NULL_VERSION, ObjectVersion, PartRecord
 from dataplane.metadata.database.arrays import BoolArray, Int8Array, TextArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import (
@@ -24,7 +24,7 @@ from dataplane.metadata.database.tables import (
 )
 from dataplane.metadata.models import BlobRow, ObjectVersionRow, VersionPartRow
 from dataplane.metadata.versions.rows import BLOB_FIELDS, PART_FIELDS, VERSION_FIELDS, read_part, read_version
-from dataplane.metrics import DATABASE_LOOKUP
+from dataplane.telemetry.metrics import DATABASE_LOOKUP
 
 
 @dataclass(frozen=True, slots=True)

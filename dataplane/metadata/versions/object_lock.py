@@ -9,7 +9,8 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import datetime
 
-from dataplane.contracts import (
+from dataplane.contracts.guards import import_of
+from dataplane.contracts.values import (
     NO_CONDITIONS,
     NULL_VERSION,
     BucketRecord,
@@ -19,11 +20,10 @@ from dataplane.contracts import (
     WriteConditions,
 )
 from dataplane.errors import ObjectLockDisabled, ObjectLocked
-from dataplane.guards import import_of
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.tasks.kinds import JournalKind
-from dataplane.metadata.versions.in_place import change_row, require_object
 from dataplane.metadata.versions.key_lock import HeldKey, HeldRow, hold_key
+from dataplane.metadata.versions.row_updates import change_row, require_object
 
 SET_RETENTION = change_row(
     "retain_until = %(retain_until)s::timestamptz, lock_mode = %(lock_mode)s::text", JournalKind.LOCK

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dataplane.contracts import ChecksumType, Committed, NewVersion, WriteKind
+from dataplane.contracts.values import ChecksumType, Committed, NewVersion, WriteKind
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import (
     BLOB,
@@ -35,8 +35,8 @@ from dataplane.metadata.versions.batch_items import (
     item_parameters,
     unnest_items,
 )
-from dataplane.metadata.versions.release import give_back, new_blobs
-from dataplane.metrics import DATABASE_PUT
+from dataplane.metadata.versions.blob_refs import give_back, new_blobs
+from dataplane.telemetry.metrics import DATABASE_PUT
 
 
 def _put_statement(*, with_blobs: bool) -> Statement:

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from dataplane.contracts import Committed, NewVersion, Versioning, WriteKind
+from dataplane.contracts.values import Committed, NewVersion, Versioning, WriteKind
 from dataplane.metadata.database.arrays import BoolArray, Int8Array, PgArray, TextArray, TimeArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import (
@@ -32,13 +32,13 @@ from dataplane.metadata.versions.batch_items import (
     item_parameters,
     unnest_items,
 )
+from dataplane.metadata.versions.blob_refs import new_blobs
 from dataplane.metadata.versions.group_payloads import is_payload_key
 from dataplane.metadata.versions.key_lock import TICK
 from dataplane.metadata.versions.object_lock import retained
-from dataplane.metadata.versions.release import new_blobs
 from dataplane.metadata.versions.rows import DEFAULT_RETENTION_FIELDS, checksum_type_or_none, read_default_retention
 from dataplane.metadata.versions.version_ids import new_id
-from dataplane.metrics import DATABASE_PUT
+from dataplane.telemetry.metrics import DATABASE_PUT
 
 _TYPES = ITEM_TYPES | {
     "version_id": "text",

@@ -8,14 +8,14 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from dataplane.contracts import NULL_VERSION, ObjectVersion
+from dataplane.contracts.values import NULL_VERSION, ObjectVersion
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import BLOB, VERSION_PART, Statement, columns, statement
 from dataplane.metadata.models import BlobRow, VersionPartRow
 from dataplane.metadata.versions.lookup import BY_ID, IS_CURRENT, IS_NULL_VERSION, Lookup, read_row, version_query
 from dataplane.metadata.versions.rows import BLOB_FIELDS, PART_FIELDS, VERSION_FIELDS, read_part
-from dataplane.metrics import DATABASE_LOOKUP
 from dataplane.ports import Portion
+from dataplane.telemetry.metrics import DATABASE_LOOKUP
 
 _FIRST_PART = 1 + len(VERSION_FIELDS) + len(BLOB_FIELDS)
 

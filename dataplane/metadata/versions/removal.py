@@ -9,22 +9,22 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from dataplane.contracts import NULL_VERSION, BucketRecord, Deleted, DeleteItem, Versioning
+from dataplane.contracts.guards import import_of, original_of
+from dataplane.contracts.values import NULL_VERSION, BucketRecord, Deleted, DeleteItem, Versioning
 from dataplane.errors import NoSuchKey, NoSuchVersion
-from dataplane.guards import import_of, original_of
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, statement
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.batch_items import Refusal
+from dataplane.metadata.versions.blob_refs import give_back
 from dataplane.metadata.versions.commit import place, release_content, write
 from dataplane.metadata.versions.conditions import require_match
 from dataplane.metadata.versions.group_payloads import is_payload_key, require_unreferenced
 from dataplane.metadata.versions.guards import require_guards
 from dataplane.metadata.versions.key_lock import HeldKey, HeldRow, hold_key
-from dataplane.metadata.versions.release import give_back
 from dataplane.metadata.versions.version_ids import is_well_formed
-from dataplane.metrics import DATABASE_DELETE
+from dataplane.telemetry.metrics import DATABASE_DELETE
 
 # `found` locks the newest state of each row; what it replaced may be younger than the snapshot that the rest reads by.
 # A row that the snapshot has and `found` does not went while this waited for it. A transaction may have put another one

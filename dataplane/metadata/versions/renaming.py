@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from psycopg import errors as pg
 
-from dataplane.contracts import BucketRecord, Rename, Versioning
+from dataplane.contracts.values import BucketRecord, Rename, Versioning
 from dataplane.errors import NoSuchKey, OperationAborted, TokenReused, VersioningUnwanted
 from dataplane.metadata.database.pool import Connection, MetadataPool, RacedError
 from dataplane.metadata.database.tables import JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, RENAME_TOKEN, statement

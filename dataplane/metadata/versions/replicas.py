@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from dataplane.contracts import NULL_VERSION, Versioning
+from dataplane.contracts.guards import ImportedVersion, Observed
+from dataplane.contracts.values import NULL_VERSION, Versioning
 from dataplane.errors import PreconditionFailed
-from dataplane.guards import ImportedVersion, Observed
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import OBJECT_VERSION, VERSION_PART, statement
 from dataplane.metadata.versions.key_lock import HeldKey, HeldRow

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from dataplane.contracts import BucketRecord, ObjectVersion
+from dataplane.contracts.values import BucketRecord, ObjectVersion
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.tasks.kinds import JournalKind
-from dataplane.metadata.versions.in_place import change_row, require_same
 from dataplane.metadata.versions.key_lock import hold_key
+from dataplane.metadata.versions.row_updates import change_row, require_same
 
 _ASSIGNMENT = "restored_until = %(until)s::timestamptz"
 BEGIN_RESTORE = change_row(_ASSIGNMENT, JournalKind.RESTORE_BEGUN)

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import Any
 
-from dataplane.contracts import (
+from dataplane.contracts.values import (
     NO_HEADERS,
     SEALED_VALUE,
     BlobRecord,

@@ -9,7 +9,7 @@ import base64
 from collections.abc import Mapping
 from typing import Any
 
-from dataplane.seals import ObjectSeal, SealKind
+from dataplane.contracts.seals import ObjectSeal, SealKind
 
 
 def seal_fields(seal: ObjectSeal) -> dict[str, Any]:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from dataplane.contracts import NULL_VERSION, BucketRecord, Versioning
+from dataplane.contracts.values import NULL_VERSION, BucketRecord, Versioning
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.tasks.kinds import JournalKind
-from dataplane.metadata.versions.in_place import change_row, require_object
 from dataplane.metadata.versions.key_lock import hold_key
+from dataplane.metadata.versions.row_updates import change_row, require_object
 from dataplane.metadata.versions.rows import json_or_none
 
 SET_TAGS = change_row("tags = %(tags)s::text::jsonb", JournalKind.TAGS)

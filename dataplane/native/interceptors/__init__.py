@@ -6,7 +6,7 @@ from typing import Any
 
 import grpc.aio
 
-from dataplane.native.interceptors.around import NativeInterceptor
+from dataplane.native.interceptors.call_wrapper import NativeInterceptor
 
 
 def native_interceptors() -> list[grpc.aio.ServerInterceptor[Any, Any]]:

@@ -8,8 +8,8 @@ from typing import Any, Final
 
 import grpc
 
-from dataplane.metric_values import counting, observing
-from dataplane.metrics import NATIVE_REQUEST_SECONDS, NATIVE_REQUESTS
+from dataplane.telemetry.metric_values import counting, observing
+from dataplane.telemetry.metrics import NATIVE_REQUEST_SECONDS, NATIVE_REQUESTS
 
 _NAMES: Final = {status.value[0]: status.name for status in grpc.StatusCode}
 _LABELS_KEPT: Final = 1024

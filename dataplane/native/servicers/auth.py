@@ -7,10 +7,10 @@ import secrets
 from typing import Any
 
 from dataplane.access.tokens import LIFETIME_SECONDS, granted_scopes, issue_token
-from dataplane.clock import Clock
 from dataplane.errors import InvalidCredential
-from dataplane.native.callers import Callers
+from dataplane.native.authentication import Callers
 from dataplane.native.v1 import auth_pb2, auth_pb2_grpc
+from dataplane.runtime.clock import Clock
 
 logger = logging.getLogger(__name__)
 

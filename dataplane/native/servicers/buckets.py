@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from dataplane.contracts import BucketRecord, Versioning
+from dataplane.contracts.values import BucketRecord, Versioning
+from dataplane.native.authentication import Callers
 from dataplane.native.authorizer import Authorizer, Wanted
-from dataplane.native.callers import Callers
 from dataplane.native.object_messages import page_size_of, read_token, write_token
 from dataplane.native.v1 import buckets_pb2 as messages
 from dataplane.native.v1 import buckets_pb2_grpc

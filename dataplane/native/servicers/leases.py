@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from typing import Any, Final, Protocol
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.guards import Fence
+from dataplane.contracts.values import BucketRecord
 from dataplane.errors import InvalidArgument
-from dataplane.guards import Fence
 from dataplane.metadata.tasks.user_lease_rows import UserLease
+from dataplane.native.authentication import Callers
 from dataplane.native.authorizer import Authorizer, Wanted
-from dataplane.native.callers import Callers
 from dataplane.native.object_messages import page_size_of, read_token, require_key, write_token
 from dataplane.native.v1 import leases_pb2 as messages
 from dataplane.native.v1 import leases_pb2_grpc

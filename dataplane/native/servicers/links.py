@@ -5,19 +5,19 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import quote
 
-from dataplane.contracts import WriteConditions
+from dataplane.contracts.values import WriteConditions
 from dataplane.errors import InvalidArgument
 from dataplane.native import object_messages as values
+from dataplane.native.authentication import Callers
 from dataplane.native.authorizer import Authorizer, Wanted
-from dataplane.native.callers import Callers
 from dataplane.native.changes import change_of
 from dataplane.native.v1 import links_pb2 as messages
 from dataplane.native.v1 import links_pb2_grpc
+from dataplane.objects.bytes_body import WholeBody
 from dataplane.objects.store import ObjectStore
-from dataplane.objects.whole_body import WholeBody
 
 LINK: Final = "anvil-link"
-"""The user metadata key that marks a link. It must match `s3gateway/operations/links.py`."""
+"""The user metadata key that marks a link. It must match `s3gateway/operations/extensions/links.py`."""
 
 
 class LinkServicer(links_pb2_grpc.LinkServiceServicer):

@@ -7,17 +7,17 @@ from collections.abc import AsyncIterator
 from contextlib import aclosing
 from typing import Any, Final
 
-from dataplane.contracts import Deleted, DeleteItem, ObjectVersion
+from dataplane.contracts.guards import PutBefore
+from dataplane.contracts.values import Deleted, DeleteItem, ObjectVersion
 from dataplane.errors import DomainError, EntityTooLarge, InvalidArgument, PreconditionFailed
-from dataplane.guards import PutBefore
 from dataplane.native import object_messages as values
+from dataplane.native.authentication import Callers
 from dataplane.native.authorizer import Admitted, Authorizer, Wanted
-from dataplane.native.callers import Callers
 from dataplane.native.changes import change_of
-from dataplane.native.long_message import LONG_BYTES, long_message
 from dataplane.native.message_body import MessageBody, first_of
 from dataplane.native.v1 import objects_pb2 as messages
 from dataplane.native.v1 import objects_pb2_grpc
+from dataplane.native.zero_copy import LONG_BYTES, long_message
 from dataplane.objects.store import ObjectStore
 
 MAX_BATCH: Final = 1000

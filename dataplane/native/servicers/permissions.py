@@ -12,17 +12,17 @@ from authzed.api.v1 import permission_service_pb2_grpc as service
 from google.rpc.status_pb2 import Status
 
 from dataplane.access.actions import EVERYTHING, RELATION_READ, RELATION_WRITE
-from dataplane.authz import ITSELF
-from dataplane.authz.evaluate import Answer
-from dataplane.authz.port import Relations
-from dataplane.authz.questions import MAX_UPDATES, Change, Condition, Filter, Question, Update
-from dataplane.authz.relationship import EVERYONE, Relationship, Subject, Thing
-from dataplane.contracts import Principal
+from dataplane.contracts.values import Principal
 from dataplane.errors import InvalidArgument
 from dataplane.native import authz_messages as values
-from dataplane.native.callers import Callers
+from dataplane.native.authentication import Callers
 from dataplane.native.error_map import status_of
 from dataplane.native.relation_tokens import RelationTokens, write_token
+from dataplane.relations import ITSELF
+from dataplane.relations.api_types import MAX_UPDATES, Change, Condition, Filter, Question, Update
+from dataplane.relations.evaluate import Answer
+from dataplane.relations.port import Relations
+from dataplane.relations.relationship import EVERYONE, Relationship, Subject, Thing
 
 PAGE: Final = 1_000
 """The number of relationships fetched per query for a streaming response."""

@@ -9,13 +9,13 @@ from typing import Any, Final
 
 from anvil.personaldb.format.entries import Kind, object_name, read_statement
 from dataplane.errors import InvalidArgument, NoSuchKey
-from dataplane.metadata.personaldb.group_rows import StoredEntry
-from dataplane.metadata.personaldb.head_rows import Place
 from dataplane.native import object_messages as values
+from dataplane.native.authentication import Callers
 from dataplane.native.authorizer import Admitted, Authorizer, Wanted
-from dataplane.native.callers import Callers
 from dataplane.native.v1 import personaldb_pb2 as messages
 from dataplane.native.v1 import personaldb_pb2_grpc as service
+from dataplane.personaldb.postgres.group_rows import StoredEntry
+from dataplane.personaldb.postgres.head_rows import Place
 from dataplane.personaldb.shared_group import Head
 from dataplane.watch.watches import PERMISSION_SECONDS, QUIET_SECONDS, Watches
 

@@ -14,17 +14,17 @@ from authzed.api.v1 import watch_service_pb2 as messages
 from authzed.api.v1 import watch_service_pb2_grpc as service
 
 from dataplane.access.actions import EVERYTHING, RELATION_READ
-from dataplane.authz.changes import ChangesExpired, Moment, RelationChange
-from dataplane.authz.port import Relations
-from dataplane.authz.questions import Filter, Update
-from dataplane.contracts import Principal
+from dataplane.contracts.values import Principal
 from dataplane.errors import InvalidArgument, OverLimit
 from dataplane.metadata.journal.change_order import ChangePlace, ChangesDropped
 from dataplane.native import authz_messages as values
-from dataplane.native.callers import Callers
+from dataplane.native.authentication import Callers
 from dataplane.native.error_map import ERROR_NAME_KEY
 from dataplane.native.interceptors.request_id import REQUEST_ID_KEY, request_id
 from dataplane.native.relation_tokens import is_of, read_token, write_token
+from dataplane.relations.api_types import Filter, Update
+from dataplane.relations.changes import ChangesExpired, Moment, RelationChange
+from dataplane.relations.port import Relations
 from dataplane.watch import feed
 from dataplane.watch.errors import WatchEnded
 from dataplane.watch.watches import PERMISSION_SECONDS

@@ -8,10 +8,10 @@ from authzed.api.v1 import schema_service_pb2 as messages
 from authzed.api.v1 import schema_service_pb2_grpc as service
 
 from dataplane.access.actions import EVERYTHING, RELATION_READ, RELATION_SCHEMA
-from dataplane.authz.port import Relations
 from dataplane.errors import NoSuchResource
-from dataplane.native.callers import Callers
+from dataplane.native.authentication import Callers
 from dataplane.native.relation_tokens import RelationTokens, write_token
+from dataplane.relations.port import Relations
 
 
 class SchemaServicer(service.SchemaServiceServicer):

@@ -6,17 +6,17 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.values import BucketRecord
 from dataplane.errors import AccessDenied, InvalidArgument, NoSuchResource, NoTextIndex
-from dataplane.indexes.definition import IndexDefinition, parse_definition
-from dataplane.indexes.languages import DEFAULT_LANGUAGE
-from dataplane.indexes.object_fields import described
-from dataplane.metadata.indexes.index_rows import TextIndex
+from dataplane.native.authentication import Callers
 from dataplane.native.authorizer import Authorizer, Caller, Wanted
-from dataplane.native.callers import Callers
 from dataplane.native.object_messages import describe_object, page_size_of, read_token, write_token
 from dataplane.native.v1 import search_pb2 as messages
 from dataplane.native.v1 import search_pb2_grpc
+from dataplane.search.model.definition import IndexDefinition, parse_definition
+from dataplane.search.model.languages import DEFAULT_LANGUAGE
+from dataplane.search.model.object_fields import described
+from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.query import DEFAULT_HITS, MAX_QUERY_BYTES, parse_query
 
 

@@ -7,20 +7,20 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from typing import Any, Final
 
-from dataplane.contracts import BucketRecord, DeleteItem
+from dataplane.contracts.guards import Fence, Guards, PutBefore
+from dataplane.contracts.values import BucketRecord, DeleteItem
 from dataplane.errors import InvalidArgument, NoSuchKey, OperationAborted, PreconditionFailed, StreamSealed
-from dataplane.guards import Fence, Guards, PutBefore
 from dataplane.native import object_messages as values
+from dataplane.native.authentication import Callers
 from dataplane.native.authorizer import Admitted, Authorizer, Caller, Wanted
-from dataplane.native.callers import Callers
 from dataplane.native.changes import change_of
 from dataplane.native.message_body import MessageBody
 from dataplane.native.stream_records import START, Place, Records, Stored, place_of, record_key, require_space
 from dataplane.native.v1 import objects_pb2, streams_pb2_grpc
 from dataplane.native.v1 import streams_pb2 as messages
+from dataplane.objects.bytes_body import WholeBody
 from dataplane.objects.results import PutResult
 from dataplane.objects.store import ObjectStore
-from dataplane.objects.whole_body import WholeBody
 
 TRIES: Final = 32
 """The maximum number of attempts for an append. Each failed attempt means that another writer succeeded."""

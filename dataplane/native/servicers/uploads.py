@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from typing import Any, Final
 
-from dataplane.contracts import ChecksumAlgorithm, ChecksumType, CompletedPart
+from dataplane.contracts.guards import Guards
+from dataplane.contracts.values import ChecksumAlgorithm, ChecksumType, CompletedPart
 from dataplane.errors import InvalidArgument, NoSuchKey, NoSuchUpload, PreconditionFailed
-from dataplane.guards import Guards
 from dataplane.native import object_messages as values
+from dataplane.native.authentication import Callers
 from dataplane.native.authorizer import Authorizer, Wanted
-from dataplane.native.callers import Callers
 from dataplane.native.changes import change_of
 from dataplane.native.message_body import MessageBody, first_of
 from dataplane.native.v1 import objects_pb2, uploads_pb2_grpc

@@ -6,19 +6,19 @@ from typing import Any, Final
 
 import grpc
 
+from dataplane.contracts.pages import ListedObject
 from dataplane.errors import NoSuchBucket
 from dataplane.metadata.tasks.kinds import JournalEvent
+from dataplane.native.authentication import Callers
 from dataplane.native.authorizer import Authorizer, Watchable
 from dataplane.native.authorizer import Wanted as WantedCall
-from dataplane.native.callers import Callers
 from dataplane.native.error_map import ERROR_NAME_KEY
 from dataplane.native.interceptors.request_id import REQUEST_ID_KEY, request_id
 from dataplane.native.v1 import watch_pb2 as messages
 from dataplane.native.v1 import watch_pb2_grpc as service
 from dataplane.notifications.messages import EVENT_OF, GONE, sequencer
-from dataplane.pages import ListedObject
 from dataplane.watch.errors import WatchCursorExpired, WatchEnded
-from dataplane.watch.wanted import EVERY_EVENT, Wanted
+from dataplane.watch.filters import EVERY_EVENT, Wanted
 from dataplane.watch.watches import Watches
 
 OLDEST_TOKEN_KEY: Final = "anvil-oldest-token"  # noqa: S105

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import UTC, datetime, time
 from typing import Any, Final
 
-from dataplane.contracts import STORAGE_CLASSES
+from dataplane.contracts.values import STORAGE_CLASSES
 from dataplane.lifecycle.rules import Configuration, Expiration, Filter, NoncurrentExpiration, Rule, Transition
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.shapes.tagging import MAX_KEY_CHARACTERS, MAX_VALUE_CHARACTERS

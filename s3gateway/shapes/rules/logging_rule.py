@@ -12,8 +12,8 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Final
 
-from dataplane.contracts import BucketRecord
-from dataplane.log_lines import Destination
+from dataplane.contracts.log_lines import Destination
+from dataplane.contracts.values import BucketRecord
 from s3gateway.routing.addressing import RESERVED_PREFIX
 from s3gateway.settings import MAX_KEY_BYTES
 

@@ -13,12 +13,12 @@ from datetime import datetime
 from itertools import pairwise
 from typing import Final
 
-from dataplane.contracts import STORAGE_CLASSES
-from dataplane.lifecycle.replication import Replication, ReplicationRule
+from dataplane.contracts.values import STORAGE_CLASSES
 from dataplane.lifecycle.rules import Filter
+from dataplane.replication.rules import Replication, ReplicationRule
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
-from s3gateway.shapes.kept import KeptForm, kept_document
 from s3gateway.shapes.rules.lifecycle import MAX_ID_CHARACTERS, MAX_RULES, fields_of, parse_filter, parse_prefix
+from s3gateway.shapes.stored_only_config import KeptForm, kept_document
 from s3gateway.xml.reader import Element
 
 _FORM: Final = KeptForm("ReplicationConfiguration", ("Role", "Rule"), {})

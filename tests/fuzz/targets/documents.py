@@ -11,12 +11,12 @@ import defusedxml.ElementTree
 from defusedxml.common import DefusedXmlException
 
 from dataplane.access.acl import AclGrant, read_acl, write_acl
-from dataplane.contracts import Checksum
+from dataplane.contracts.values import Checksum
 from dataplane.notifications.document import read_subscriptions, write_subscriptions
 from s3gateway.http.errors import S3Error
 from s3gateway.shapes.acl import GROUPS, acl_document, ownership_document, parse_acl, parse_ownership
 from s3gateway.shapes.buckets import parse_new_bucket, parse_versioning
-from s3gateway.shapes.deleting import DeleteResultWriter, parse_delete
+from s3gateway.shapes.delete_objects import DeleteResultWriter, parse_delete
 from s3gateway.shapes.multipart import MAX_PART_NUMBER, parse_complete
 from s3gateway.shapes.notifications import notifications_document, parse_notifications
 from s3gateway.shapes.object_lock import (

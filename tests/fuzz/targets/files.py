@@ -5,13 +5,13 @@ from __future__ import annotations
 import io
 from contextlib import suppress
 
-from dataplane.extraction.file_kinds import FileKind, Label, kind_of
-from dataplane.extraction.hyphenation import LINE_END_HYPHEN, Dehyphenator
-from dataplane.extraction.mail import read_mail
-from dataplane.extraction.office_xml import read_paragraphs
-from dataplane.extraction.packages import open_package, package_format
-from dataplane.extraction.results import NoText, collect
-from dataplane.extraction.text_files import read_text
+from dataplane.search.extraction.file_kinds import FileKind, Label, kind_of
+from dataplane.search.extraction.hyphenation import LINE_END_HYPHEN, Dehyphenator
+from dataplane.search.extraction.mail import read_mail
+from dataplane.search.extraction.office_xml import read_paragraphs
+from dataplane.search.extraction.packages import open_package, package_format
+from dataplane.search.extraction.results import NoText, collect
+from dataplane.search.extraction.text_files import read_text
 from tests.fuzz.target import Target
 from tests.support import documents
 

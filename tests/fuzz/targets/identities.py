@@ -7,10 +7,10 @@ import json
 from dataplane.access.policy.document import Question
 from dataplane.access.policy.identity import IdentityPolicies, parse_identity_policy, parse_trust_policy
 from dataplane.access.sessions import SessionClaims, open_claims, seal_claims
-from dataplane.contracts import Principal
+from dataplane.contracts.identity import PrincipalKind, Session
+from dataplane.contracts.values import Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidToken, MalformedPolicy
-from dataplane.identity import PrincipalKind, Session
 from s3gateway.authorization.condition_values import ConditionValues
 from s3gateway.http.client_address import Origin
 from s3gateway.http.request import S3Request

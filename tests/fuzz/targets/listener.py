@@ -17,7 +17,8 @@ import uvicorn
 from hpack import Encoder
 from uvicorn.server import ServerState
 
-from anvil_site.listener.grpc_wire import (
+from anvil_http.http2.connection import PREFACE
+from anvil_http.http2.grpc_wire import (
     GrpcRefusal,
     MessageReader,
     decode_metadata,
@@ -25,9 +26,8 @@ from anvil_site.listener.grpc_wire import (
     only_message,
     timeout_seconds,
 )
-from anvil_site.listener.h2_connection import PREFACE
-from anvil_site.listener.limits import Limits
-from anvil_site.listener.protocol import mux_protocol
+from anvil_http.limits import Limits
+from anvil_http.multiplexer import mux_protocol
 from tests.fuzz.source import Source, cuts
 from tests.fuzz.target import Target
 from tests.support.doubles.fake_transport import FakeTransport

@@ -9,7 +9,7 @@ from typing import Any
 
 from google.protobuf.message import DecodeError
 
-from dataplane.contracts import BucketRecord, ObjectAttributes, ObjectVersion, Principal
+from dataplane.contracts.values import BucketRecord, ObjectAttributes, ObjectVersion, Principal
 from dataplane.errors import BrokenLink, DomainError
 from dataplane.native import object_messages as values
 from dataplane.native.authorizer import Caller, Wanted
@@ -18,8 +18,8 @@ from dataplane.native.servicers.links import LinkServicer
 from dataplane.native.servicers.streams import StreamServicer
 from dataplane.native.services import NativeService
 from dataplane.native.v1 import leases_pb2, links_pb2, objects_pb2, streams_pb2
-from dataplane.objects.whole_body import WholeBody
-from s3gateway.operations.links import LINK, target_name
+from dataplane.objects.bytes_body import WholeBody
+from s3gateway.operations.extensions.links import LINK, target_name
 from tests.fuzz.target import Target
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_leases import NOW, MemoryLeases

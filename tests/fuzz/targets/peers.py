@@ -17,12 +17,12 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from dataplane.contracts import StoreRecord
+from dataplane.contracts.values import StoreRecord
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.identity import prepare_store
 from dataplane.transport.local import LocalTransport
-from dataplane.transport.message_wire import PROTOCOL
-from dataplane.transport.peer_messages import (
+from dataplane.transport.peers.auth import Call, PeerKeys, RefusedCaller, UnknownCaller, renewed
+from dataplane.transport.peers.messages import (
     DELETE,
     HEAD,
     LENGTHS,
@@ -33,10 +33,10 @@ from dataplane.transport.peer_messages import (
     Seal,
     body_bytes,
 )
-from dataplane.transport.peer_proof import Call, PeerKeys, RefusedCaller, UnknownCaller, renewed
-from dataplane.transport.peer_server import PeerServer
-from dataplane.transport.seen_nonces import SeenNonces, create_nonce_table
-from dataplane.transport.served_stream import ServedStream
+from dataplane.transport.peers.replay_cache import SeenNonces, create_nonce_table
+from dataplane.transport.peers.server import PeerServer
+from dataplane.transport.peers.server_stream import ServedStream
+from dataplane.transport.peers.wire import PROTOCOL
 from tests.fuzz.source import Source
 from tests.fuzz.target import Target
 from tests.support.doubles.fake_transport import FakeTransport

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from sqlglot import exp
 
+from s3gateway.select.errors import Refused
 from s3gateway.select.expressions import Kind, Term, Translator
-from s3gateway.select.refusals import Refused
 from s3gateway.select.statement import PathStep, parse_statement
 from tests.fuzz.target import Target
 

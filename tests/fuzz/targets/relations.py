@@ -6,15 +6,15 @@ import json
 from datetime import UTC, datetime
 from typing import Any
 
-from dataplane.authz.caveats import check_caveat, is_met
-from dataplane.authz.changes import Moment
-from dataplane.authz.relationship import parse_relationship
-from dataplane.authz.schema import Caveat
-from dataplane.authz.schema_rules import check_schema
-from dataplane.authz.schema_text import parse_schema
-from dataplane.clock import SYSTEM_CLOCK
 from dataplane.errors import InvalidArgument, Overloaded
 from dataplane.native.services import NativeService, native_services
+from dataplane.relations.caveats import check_caveat, is_met
+from dataplane.relations.changes import Moment
+from dataplane.relations.relationship import parse_relationship
+from dataplane.relations.schema import Caveat
+from dataplane.relations.schema_parser import parse_schema
+from dataplane.relations.schema_validation import check_schema
+from dataplane.runtime.clock import SYSTEM_CLOCK
 from tests.fuzz.source import Source
 from tests.fuzz.target import Target
 from tests.fuzz.targets.gateway import check_storable

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from contextlib import closing, suppress
 
-from anvil.personaldb.engine.schema_comparison import compare
+from anvil.personaldb.engine.schema_changes.schema_comparison import compare
 from anvil.personaldb.format.errors import NotShareable
 from anvil.personaldb.format.layout import definitions, layout_of
 from anvil.personaldb.format.lineage import Source
 from anvil.personaldb.format.migration import Fill, Migration, read_migration
 from anvil.personaldb.format.schema import Schema, tables_of
-from dataplane.personaldb.trials import check_migration, created
+from dataplane.personaldb.validation import check_migration, created
 from tests.fuzz.target import Target
 
 _OLD = Schema((("table", "n", "CREATE TABLE n (id INTEGER PRIMARY KEY, a TEXT)"),), 0, 0)

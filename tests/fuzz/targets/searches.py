@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from contextlib import suppress
 
-from control.objects.marks import marked
-from control.objects.typed_search import read_typed
+from control.object_access.highlight import marked
+from control.object_access.search_box import read_typed
 from dataplane.errors import InvalidArgument
-from dataplane.indexes.analysis import MAX_WORD, key_tokens, tokens
-from dataplane.indexes.name_matching import matches
-from dataplane.indexes.text_query import parse_text
-from dataplane.metadata.listings.object_filters import FilterSql
+from dataplane.search.model.analysis import MAX_WORD, key_tokens, tokens
+from dataplane.search.model.name_matching import matches
+from dataplane.search.model.text_query import parse_text
+from dataplane.search.postgres.object_filters import FilterSql
 from dataplane.search.query import parse_query
 from tests.fuzz.target import Target
 

@@ -12,14 +12,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from dataplane.contracts import BlobRecord
+from dataplane.contracts.values import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import ObjectDamaged
 from dataplane.shards.frames import BadFrame, pack_header, unpack_header
 from dataplane.shards.identity import IDENTITY_FILE, NotAStore, read_identity
 from dataplane.shards.inspect import ShardState, inspect_source
-from dataplane.shards.placing import WriteSettings
 from dataplane.shards.reader import ShardReader
+from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
 from dataplane.transport.base import Extent, ShardUnreadable
 from tests.fuzz.source import Source

@@ -15,8 +15,8 @@ import django
 
 async def answer(key_hex: str) -> None:
     from control.deployment import RegionalSide
-    from control.directory import DjangoDirectory
-    from control.invalidation import InvalidationListener
+    from control.directory.invalidation import InvalidationListener
+    from control.directory.lookups import DjangoDirectory
     from dataplane.crypto.keys import KeyRing
     from tests.support.doubles.memory_regional_buckets import MemoryRegionalBuckets
 

@@ -9,20 +9,20 @@ from django.core.management.base import CommandError
 
 from control import deployment
 from control.deployment import Deployment, RegionalSide
-from control.directory import load_bucket
+from control.directory.lookups import load_bucket
 from control.models import AuditEntry, Tenant
 from control.services.accounts import tenants
-from control.services.accounts.allowances import quotas_of, rates_of
 from control.services.accounts.credentials import IssuedCredential
+from control.services.accounts.limits import quotas_of, rates_of
 from control.services.buckets import buckets
 from control.services.lookup import bucket_named, tenant_named
 from control.services.origin import Origin
 from control.services.topology.erasure_profiles import of_buckets
 from control.services.topology.nodes import register_node, register_store
-from dataplane.contracts import Profile
+from dataplane.contracts.tenant_limits import Quota, Quotas, Rates
+from dataplane.contracts.values import Profile
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument
-from dataplane.tenant_limits import Quota, Quotas, Rates
 from tests.integration.control.test_commands import run, run_json
 
 

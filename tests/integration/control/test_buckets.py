@@ -16,7 +16,7 @@ from control.services.accounts import tenants
 from control.services.buckets import bucket_documents, bucket_phases, buckets, outbox
 from control.services.buckets.bucket_documents import MAX_OF_A_KIND
 from control.services.origin import Origin
-from dataplane.contracts import NOTHING_SAID, DocumentKind, Versioning
+from dataplane.contracts.values import NOTHING_SAID, DocumentKind, Versioning
 from dataplane.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,

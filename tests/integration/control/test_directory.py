@@ -11,13 +11,13 @@ import pytest
 from django.db import connections
 
 from control.deployment import RegionalSide
-from control.directory import DjangoDirectory, first_with_document
+from control.directory.lookups import DjangoDirectory, first_with_document
 from control.models import AuditEntry, Bucket, Region
-from control.services.accounts import apps, credentials, policies, tenants
+from control.services.accounts import apps, credentials, grants, tenants
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import bucket_phases
 from control.services.origin import Origin
-from dataplane.contracts import BucketRecord, DocumentKind, Grant
+from dataplane.contracts.values import BucketRecord, DocumentKind, Grant
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import (
     BucketAlreadyOwnedByYou,
@@ -74,7 +74,7 @@ async def test_a_credential_comes_with_its_secret_and_grants_and_is_kept(
     directory: DjangoDirectory, issued: IssuedCredential, origin: Origin
 ) -> None:
     app = issued.credential.app
-    await in_thread(lambda: policies.grant(app, action="object:*", resource="photos/*", origin=origin))
+    await in_thread(lambda: grants.grant(app, action="object:*", resource="photos/*", origin=origin))
     assert directory.cached_credential(issued.access_key) is None
     credential = await directory.credential(issued.access_key)
     assert credential is not None

@@ -13,12 +13,12 @@ from django.core.management.base import CommandError
 
 from control.deployment import RegionalSide
 from control.models import App, IamRole, Region
-from control.services.accounts import policies
+from control.services.accounts import grants
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import bucket_documents, buckets
-from control.services.iam import groups, managed, owned
+from control.services.iam import groups, identity_policies, managed_policies
 from control.services.origin import Origin
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 from dataplane.metadata.models import ObjectVersionRow, VectorBucketRow
 
 ORIGIN = Origin("test")
@@ -48,11 +48,11 @@ def test_every_voice_is_named(issued: IssuedCredential, app: App, region: Region
         "reason": "no grant of the app covers this",
         "who_speaks_of_it": [],
     }
-    policies.grant(app, action="object:*", resource="photos-of-acme/*", origin=ORIGIN)
+    grants.grant(app, action="object:*", resource="photos-of-acme/*", origin=ORIGIN)
     group = groups.create(app.tenant_id, "staff", path="/", origin=ORIGIN)
     groups.add(group, app, origin=ORIGIN)
-    owned.put_inline(group, "read", policy(statement("Allow", "s3:Get*")), origin=ORIGIN)
-    owned.attach(app, managed.of_aws("AmazonS3ReadOnlyAccess"), origin=ORIGIN)
+    identity_policies.put_inline(group, "read", policy(statement("Allow", "s3:Get*")), origin=ORIGIN)
+    identity_policies.attach(app, managed_policies.of_aws("AmazonS3ReadOnlyAccess"), origin=ORIGIN)
     closing = policy(statement("Deny", "s3:GetObject", Principal="*", Sid="closed"))
     bucket_documents.put(bucket, DocumentKind.POLICY, closing, origin=ORIGIN)
     assert explained(issued.access_key, "s3:GetObject", key) == {
@@ -92,7 +92,7 @@ def test_the_object_and_the_prefix_count_as_in_a_request(
 ) -> None:
     wanted = {"tenant_id": app.tenant_id, "region": region.name, "object_lock": False}
     bucket = buckets.create("photos-of-acme", **wanted, origin=ORIGIN, regional=regional)
-    policies.grant(app, action="object:*", resource="photos-of-acme/a*", origin=ORIGIN)
+    grants.grant(app, action="object:*", resource="photos-of-acme/a*", origin=ORIGIN)
     secret = statement(
         "Deny", "s3:GetObject", Principal="*", Condition={"StringEquals": {"s3:ExistingObjectTag/t": "1"}}
     )
@@ -133,8 +133,8 @@ def test_other_services_are_decided_by_their_own_policies(issued: IssuedCredenti
     index = "arn:aws:s3vectors:us-east-1:acme:bucket/media/index/movies"
     assert explained(issued.access_key, "s3vectors:QueryVectors", index)["allowed"]
 
-    policies.grant(app, action="relation:read", resource="folder", origin=ORIGIN)
+    grants.grant(app, action="relation:read", resource="folder", origin=ORIGIN)
     assert explained(issued.access_key, "relation:read", "folder")["allowed"]
-    owned.put_inline(app, "none", policy(statement("Deny", "*", Resource="*")), origin=ORIGIN)
+    identity_policies.put_inline(app, "none", policy(statement("Deny", "*", Resource="*")), origin=ORIGIN)
     for action, resource in (("relation:read", "folder"), ("sts:AssumeRole", role)):
         assert explained(issued.access_key, action, resource)["reason"] == "a policy of the caller denies it"

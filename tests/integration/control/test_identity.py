@@ -6,7 +6,7 @@ import pytest
 
 from control.models import App, IamGroup, IamPolicy, IamRole, OpenIdProvider, Tenant
 from control.services.accounts import apps, tenants
-from control.services.iam import groups, managed, owned, providers, roles
+from control.services.iam import groups, identity_policies, managed_policies, providers, roles
 from control.services.origin import Origin
 from dataplane.errors import AlreadyExists, InUse
 
@@ -15,18 +15,18 @@ TRUST = '{"Statement": {"Effect": "Allow", "Principal": {"AWS": "*"}, "Action": 
 
 
 def test_all_of_it_goes_with_the_tenant(tenant: Tenant, app: App, origin: Origin) -> None:
-    policy = managed.create(tenant.pk, "p", POLICY, path="/", description="", tags={}, origin=origin)
+    policy = managed_policies.create(tenant.pk, "p", POLICY, path="/", description="", tags={}, origin=origin)
     group = groups.create(tenant.pk, "g", path="/", origin=origin)
     given = {"path": "/", "description": "", "max_session_seconds": 3600, "tags": {}, "accountless": False}
     role = roles.create(tenant.pk, "r", TRUST, **given, boundary=policy, origin=origin)
     groups.add(group, app, origin=origin)
     for owner in (app, group, role):
-        owned.attach(owner, policy, origin=origin)
-        owned.put_inline(owner, "own", POLICY, origin=origin)
-    owned.set_boundary(app, policy, origin=origin)
+        identity_policies.attach(owner, policy, origin=origin)
+        identity_policies.put_inline(owner, "own", POLICY, origin=origin)
+    identity_policies.set_boundary(app, policy, origin=origin)
     providers.create(tenant.pk, "https://a.example", client_ids=[], thumbprints=[], tags={}, origin=origin)
     with pytest.raises(InUse, match="5 users, groups and roles"):
-        managed.delete(policy, origin=origin)
+        managed_policies.delete(policy, origin=origin)
     with pytest.raises(AlreadyExists):
         providers.create(tenant.pk, "http://a.example", client_ids=[], thumbprints=[], tags={}, origin=origin)
     apps.delete(app, origin=origin)

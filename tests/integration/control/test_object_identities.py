@@ -7,16 +7,16 @@ from functools import partial
 import pytest
 
 from control.deployment import RegionalSide
-from control.directory import DjangoDirectory
+from control.directory.lookups import DjangoDirectory
 from control.models import AdminUser, IamRole, Role
-from control.objects.identities import identities_of, identity_named, signing_key
-from control.services.accounts import admin_users, apps, credentials, policies
+from control.object_access.identities import identities_of, identity_named, signing_key
+from control.services.accounts import admin_users, apps, credentials, grants
 from control.services.accounts.credentials import IssuedCredential
 from control.services.origin import Origin
 from dataplane.access.decide import Reason, consult, decide
 from dataplane.access.policy.document import Question
 from dataplane.access.rules import NO_RULES
-from dataplane.contracts import BucketRecord, Principal
+from dataplane.contracts.values import BucketRecord, Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import NoSuchResource
 from tests.integration.control.test_directory import create, in_thread
@@ -42,7 +42,7 @@ async def test_viewer_lists_what_the_app_may_list_and_reads_nothing(
     person: AdminUser,
 ) -> None:
     app = issued.credential.app
-    await in_thread(lambda: policies.grant(app, action="*", resource="*", origin=origin))
+    await in_thread(lambda: grants.grant(app, action="*", resource="*", origin=origin))
     directory = DjangoDirectory(key_ring=key_ring, regional=regional)
     try:
         bucket = await create(directory, issued)

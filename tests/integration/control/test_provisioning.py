@@ -14,7 +14,7 @@ from control.services.origin import Origin
 from control.services.provisioning import FirstSecrets, Provisioned, new_first_secrets, provision_defaults
 from control.services.topology import regions
 from control.services.topology.nodes import STORE_NUMBER_LIMIT, register_node, register_store, stores_of
-from dataplane.contracts import StoreRecord
+from dataplane.contracts.values import StoreRecord
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument, NoSuchResource, QuotaExceeded
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.redis_cache import RedisCache
+from anvil_site.web.redis_cache import RedisCache
 from tests.support.node_process import free_ports
 from tests.support.programs.redis_server import redis_server
 
@@ -16,7 +16,7 @@ def test_failed_sign_ins_count_over_all_workers_but_while_redis_is_dead(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     pytest.importorskip("redis", reason="make install-dev installs it")
-    caplog.set_level(logging.INFO, "anvil_site.redis_cache")
+    caplog.set_level(logging.INFO, "anvil_site.web.redis_cache")
     [port] = free_ports(1)
     params = {"TIMEOUT": 60, "KEY_PREFIX": "anvil", "OPTIONS": {"max_connections": 2}}
     worker, other = (RedisCache(f"redis://127.0.0.1:{port}/0", params) for _ in range(2))

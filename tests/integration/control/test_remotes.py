@@ -15,8 +15,8 @@ from django.utils import timezone
 
 from control import deployment
 from control.deployment import Deployment, RegionalSide
+from control.directory.subscriptions import open_remote, remote_ids
 from control.models import AuditEntry, Remote, Tenant
-from control.subscriptions import open_remote, remote_ids
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.models import TaskRow
 from dataplane.tasks.registry import Postponed

@@ -17,12 +17,13 @@ import psycopg
 import pytest
 from django.db import connections
 
-from control import invalidation
 from control.deployment import RegionalSide
-from control.directory import DjangoDirectory
-from control.invalidation import InvalidationListener
+from control.directory import invalidation
+from control.directory.invalidation import InvalidationListener
+from control.directory.lookups import DjangoDirectory
 from control.models import Region
-from control.services.accounts import apps, credentials, policies, tenants
+from control.services.accounts import apps, credentials, tenants
+from control.services.accounts import grants as accounts_grants
 from control.services.accounts.credentials import IssuedCredential
 from control.services.origin import Origin
 from dataplane.crypto.keys import KeyRing
@@ -154,8 +155,11 @@ async def test_every_revocation_reaches_both_workers_within_a_second(
 ) -> None:
     app, row, key = issued.credential.app, issued.credential, issued.access_key
     changes: list[tuple[Callable[[], object], dict[str, Any]]] = [
-        (lambda: policies.grant(app, action="object:read", resource="*", origin=origin), {"grants": ["object:read"]}),
-        (lambda: policies.revoke(app, action="object:read", resource="*", origin=origin), {"grants": []}),
+        (
+            lambda: accounts_grants.grant(app, action="object:read", resource="*", origin=origin),
+            {"grants": ["object:read"]},
+        ),
+        (lambda: accounts_grants.revoke(app, action="object:read", resource="*", origin=origin), {"grants": []}),
         (lambda: credentials.set_enabled(row, enabled=False, origin=origin), {"grants": None}),
         (lambda: credentials.set_enabled(row, enabled=True, origin=origin), {"grants": []}),
         (lambda: apps.set_enabled(app, enabled=False, origin=origin), {"grants": None}),
@@ -198,12 +202,12 @@ async def test_a_worker_that_hears_nothing_still_forgets_within_about_a_second_a
         )
     await until(lambda: not local.listener.is_listening)
     await local.ask(key)
-    await change(lambda: policies.grant(app, action="bucket:list", resource="*", origin=origin))
+    await change(lambda: accounts_grants.grant(app, action="bucket:list", resource="*", origin=origin))
     assert await seconds_until(local, key, {"grants": ["bucket:list"]}) < FORGETS_SECONDS
 
     local.listener._database_url = good_url
     await asyncio.wait_for(local.listener.listening(), DEADLINE_SECONDS)
-    await change(lambda: policies.revoke(app, action="bucket:list", resource="*", origin=origin))
+    await change(lambda: accounts_grants.revoke(app, action="bucket:list", resource="*", origin=origin))
     assert await seconds_until(local, key, {"grants": []}) < FORGETS_SECONDS
 
 

@@ -16,7 +16,7 @@ from control.services.buckets import bucket_documents
 from control.services.origin import Origin
 from control.services.topology.nodes import register_node
 from dataplane.access.acl import Ownership
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 
 pytestmark = pytest.mark.usefixtures("control_databases")
 

@@ -11,10 +11,10 @@ from django.db import connections, transaction
 from control.deployment import RegionalSide
 from control.models import App, AuditEntry, Credential, Grant, Region, Tenant
 from control.services import audit
-from control.services.accounts import apps, credentials, policies, tenants
+from control.services.accounts import apps, credentials, grants, tenants
 from control.services.accounts.credentials import IssuedCredential
-from control.services.announcements import Changed, announce
 from control.services.buckets.buckets import create as create_bucket
+from control.services.invalidations import Changed, announce
 from control.services.lookup import app_named
 from control.services.origin import Origin
 from control.services.topology import regions
@@ -207,14 +207,14 @@ def test_no_secret_reaches_the_audit_trail_or_a_repr(
 
 
 def test_a_grant_is_given_once_and_taken_exactly(app: App, origin: Origin) -> None:
-    first, created = policies.grant(app, action="object:read", resource="photos/*", origin=origin)
-    again, created_again = policies.grant(app, action="object:read", resource="photos/*", origin=origin)
+    first, created = grants.grant(app, action="object:read", resource="photos/*", origin=origin)
+    again, created_again = grants.grant(app, action="object:read", resource="photos/*", origin=origin)
     assert (created, created_again) == (True, False)
     assert first == again
     assert AuditEntry.objects.filter(action="policy.grant").count() == 1
     with pytest.raises(NoSuchResource, match=r"object:read on photos of acme/uploader"):
-        policies.revoke(app, action="object:read", resource="photos", origin=origin)
-    policies.revoke(app, action="object:read", resource="photos/*", origin=origin)
+        grants.revoke(app, action="object:read", resource="photos", origin=origin)
+    grants.revoke(app, action="object:read", resource="photos/*", origin=origin)
     assert not Grant.objects.exists()
     assert last_audit().before == {"action": "object:read", "resource": "photos/*"}
 
@@ -222,16 +222,16 @@ def test_a_grant_is_given_once_and_taken_exactly(app: App, origin: Origin) -> No
 def test_grants_of_an_app_are_bounded(app: App, origin: Origin) -> None:
     Grant.objects.bulk_create(
         Grant(app=app, action="object:read", resource=f"bucket-{number}")
-        for number in range(policies.GRANTS_PER_APP_LIMIT)
+        for number in range(grants.GRANTS_PER_APP_LIMIT)
     )
     with pytest.raises(QuotaExceeded, match="limited to 1000"):
-        policies.grant(app, action="*", resource="*", origin=origin)
+        grants.grant(app, action="*", resource="*", origin=origin)
 
 
 def test_a_deleted_app_takes_credentials_and_grants_along_and_says_so(
     app: App, issued: IssuedCredential, origin: Origin
 ) -> None:
-    policies.grant(app, action="object:read", resource="photos", origin=origin)
+    grants.grant(app, action="object:read", resource="photos", origin=origin)
     apps.delete(app, origin=origin)
     assert not Credential.objects.exists()
     assert not Grant.objects.exists()

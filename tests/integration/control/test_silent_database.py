@@ -13,13 +13,13 @@ from django.db import connections
 from psycopg.conninfo import conninfo_to_dict
 
 from anvil_site.databases.database_urls import django_database
-from control.directory import DjangoDirectory
+from control.directory.lookups import DjangoDirectory
 from control.models import Region
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets.bucket_phases import RegionalSide
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import MetadataUnavailable
-from dataplane.metadata.database import patient_connection
+from dataplane.metadata.database import timeout_connection
 from tests.support.postgres import Databases
 from tests.support.programs.silent_relay import SilentRelay, silent_relay
 from tests.support.waiting import wait_until
@@ -50,7 +50,7 @@ async def test_credentials_are_found_again(
     regional: RegionalSide,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(patient_connection, "SILENT_SECONDS", 0.5)
+    monkeypatch.setattr(timeout_connection, "SILENT_SECONDS", 0.5)
     directory = DjangoDirectory(key_ring=key_ring, regional=regional)
     try:
         await asyncio.gather(*(directory.credential(f"unknown{number}") for number in range(4 * THREADS)))
@@ -89,7 +89,7 @@ def test_who_waits_in_line_is_served_when_the_database_is_back(
     control_databases: Databases, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     """The pool gives up connecting before that, and nobody new comes to make it try again."""
-    monkeypatch.setattr(patient_connection, "RECONNECT_SECONDS", 0.2)
+    monkeypatch.setattr(timeout_connection, "RECONNECT_SECONDS", 0.2)
     target = conninfo_to_dict(control_databases.global_url)
     sockets = tmp_path / "sockets"
     url = f"postgresql://{target['user']}@/{target['dbname']}?host={sockets}"

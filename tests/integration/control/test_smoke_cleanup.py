@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 from django.utils import timezone
 
-from anvil_site.smoke.trial import LEFT_BEHIND, ORIGIN, remove_all
+from anvil_site.smoke.context import LEFT_BEHIND, ORIGIN, remove_all
 from control import deployment
 from control.deployment import Deployment, RegionalSide
 from control.models import Tenant

@@ -6,14 +6,14 @@ import asyncio
 
 from django.db import connections
 
-from anvil_site.node.tenant_vectors import tenant_vectors_job
+from anvil_site.node.features.tenant_vectors import tenant_vectors_job
 from control.models import Tenant
 from control.services.accounts import tenants
 from control.services.origin import Origin
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.metadata.vectors.bucket_rows import BucketRows
-from dataplane.metadata.vectors.upkeep import VectorUpkeep
-from dataplane.metadata.vectors.values import IndexDefinition, Metric, Mode
+from dataplane.search.vectors.bucket_rows import BucketRows
+from dataplane.search.vectors.upkeep import VectorUpkeep
+from dataplane.search.vectors.values import IndexDefinition, Metric, Mode
 from tests.support.postgres import Databases
 
 UNKNOWN = 1_000_000

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import psycopg
 
-from anvil_site.node.usage_report import UsageReport
-from anvil_site.usage_table import BucketFigures, TenantFigures, UsageTable, read_table
+from anvil_site.node.features.usage_report import UsageReport
+from anvil_site.observability.usage_table import BucketFigures, TenantFigures, UsageTable, read_table
 from control.models import Bucket, BucketPhase, Region, Tenant
 from control.services.accounts import tenants
 from control.services.origin import Origin

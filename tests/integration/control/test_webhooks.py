@@ -12,12 +12,12 @@ from django.core.management import call_command
 
 from control import deployment
 from control.deployment import Deployment, RegionalSide
+from control.directory.subscriptions import bucket_ids_with, open_webhook, subscribed_buckets
 from control.models import AuditEntry, Tenant, Webhook
 from control.services.accounts import tenants, webhooks
 from control.services.buckets import bucket_documents, buckets
 from control.services.origin import Origin
-from control.subscriptions import bucket_ids_with, open_webhook, subscribed_buckets
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument
 

@@ -10,7 +10,7 @@ from django.test import Client
 from django.urls import reverse
 
 from control.models import AuditEntry, Node, Region, Store
-from control.services.topology import held_shards, stores
+from control.services.topology import shard_counts, stores
 from control.services.topology.nodes import register_node, register_store
 from dataplane.metadata.models import BlobRow
 from dataplane.transport.base import StoreSpace
@@ -77,7 +77,7 @@ def test_what_stops_or_moves_everything_is_asked_before(client: Client, url: str
 def test_degraded_objects_and_full_stores_are_seen_at_once(client: Client, url: str) -> None:
     for size in (1 << 20, 2 << 20):
         BlobRow.objects.create(id=uuid4(), size=size, segment_bytes=1 << 20, k=2, m=1, stores=[1, 2, 3])
-    held_shards.look()
+    shard_counts.look()
     Store.objects.filter(number=1).update(last_seen_at=datetime.now(UTC) - timedelta(hours=1))
     Store.objects.filter(number=5).update(free_bytes=1 << 20)
     shown = client.get(url).content.decode()

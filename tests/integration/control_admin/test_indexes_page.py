@@ -9,7 +9,6 @@ import pytest
 from django.test import Client
 
 from control.models import Bucket, Region, Tenant
-from dataplane.metadata.indexes.changed_keys import NAME
 from dataplane.metadata.models import (
     IndexDocumentRow,
     JournalCursorRow,
@@ -18,6 +17,7 @@ from dataplane.metadata.models import (
     VectorBucketRow,
     VectorIndexRow,
 )
+from dataplane.search.postgres.changed_keys import NAME
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 

@@ -14,13 +14,13 @@ from django.urls import reverse
 from rest_framework.test import APIClient
 
 from anvil_site.databases.mirrors.status import DatabaseStatus, MirrorStatus, read_database_status
-from anvil_site.layout import Layout
+from anvil_site.storage_layout import Layout
 from control import deployment
 from control.models import AdminUser
 from control.services.topology import store_faults, stores
 from control.services.topology.lost_stores import find_lost, lost_stores
 from control.services.topology.nodes import register_node, register_store
-from dataplane.contracts import StoreRecord
+from dataplane.contracts.values import StoreRecord
 from dataplane.shards.store_health import FaultReason, StoreFault
 from dataplane.transport.base import StoreSpace
 from tests.support.console import ORIGIN

@@ -31,11 +31,11 @@ from control.models import (
     Tenant,
     Webhook,
 )
-from control.objects.port import StoreAccess, StoreReply, StoreRequest, StoreSilent
-from control.services.accounts import apps, encryption_keys, policies, remotes, tenants, webhooks
+from control.object_access.port import StoreAccess, StoreReply, StoreRequest, StoreSilent
+from control.services.accounts import apps, encryption_keys, grants, remotes, tenants, webhooks
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import buckets
-from control.services.iam import groups, managed, owned, roles
+from control.services.iam import groups, identity_policies, managed_policies, roles
 from tests.support import console
 from tests.support.console import KEY_RING, ORIGIN
 
@@ -77,14 +77,14 @@ def fill(name: str, installed: Deployment) -> IssuedCredential:
     buckets.create(
         f"{name}-bucket", tenant_id=tenant.pk, region=side.region, object_lock=False, origin=ORIGIN, regional=side
     )
-    policies.grant(app, action="*", resource=f"{name}-bucket", origin=ORIGIN)
+    grants.grant(app, action="*", resource=f"{name}-bucket", origin=ORIGIN)
     encryption_keys.create(tenant, f"{name}-key", key_ring=KEY_RING, origin=ORIGIN)
     webhooks.create(tenant, f"{name}-hook", f"https://{name}.example/", key_ring=KEY_RING, origin=ORIGIN)
     remote = {"url": f"https://{name}.example", "region": "us-east-1", "access_key": f"{name}-id", "secret_key": "x"}
     remotes.create(tenant, f"{name}-remote", remote, key_ring=KEY_RING, origin=ORIGIN)
     groups.create(tenant.pk, f"{name}-group", path="/", origin=ORIGIN)
-    managed.create(tenant.pk, f"{name}-policy", POLICY, path="/", description="", tags={}, origin=ORIGIN)
-    owned.put_inline(app, f"{name}-inline", POLICY, origin=ORIGIN)
+    managed_policies.create(tenant.pk, f"{name}-policy", POLICY, path="/", description="", tags={}, origin=ORIGIN)
+    identity_policies.put_inline(app, f"{name}-inline", POLICY, origin=ORIGIN)
     roles.create(
         tenant.pk,
         f"{name}-role",

@@ -11,7 +11,7 @@ from rest_framework.test import APIClient
 from control.api.v1.apps import AppSerializer
 from control.models import AuditEntry, Credential, IamRole
 from control.services.iam import users
-from control.services.iam.sources import policies_of
+from control.services.iam.policy_sources import policies_of
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 

@@ -13,10 +13,10 @@ from typing import Any
 
 import pytest
 
-from dataplane.contracts import ObjectHeaders, ObjectVersion
-from dataplane.extraction.files import MAX_FILE_BYTES, FileTexts, ReadingLimits
-from dataplane.indexes.texts import MAX_TEXT_BYTES, ObjectText, Reason
-from dataplane.jobs.document_texts import AT_ONCE, BATCH_CHARACTERS, DocumentTexts
+from dataplane.contracts.values import ObjectHeaders, ObjectVersion
+from dataplane.search.extraction.extractor import MAX_FILE_BYTES, FileTexts, ReadingLimits
+from dataplane.search.indexer.document_texts import AT_ONCE, BATCH_CHARACTERS, DocumentTexts
+from dataplane.search.model.texts import MAX_TEXT_BYTES, ObjectText, Reason
 from tests.support import documents as files
 
 TEXT = "Größe der Rechnung 天気予報"
@@ -138,7 +138,7 @@ async def test_only_the_beginning_of_a_binary_file_is_read(reader: FileTexts) ->
 
 
 async def test_without_the_libraries(reader: FileTexts, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dataplane.extraction.files.HAS_LIBRARIES", False)
+    monkeypatch.setattr("dataplane.search.extraction.extractor.HAS_LIBRARIES", False)
     found = await indexed(reader, "a.pdf", files.pdf(LATIN))
     assert found.reason is Reason.NOT_CONFIGURED and "anvil-store[extract]" in found.detail
     assert (await indexed(reader, "a.jpg", files.photo(TEXT))).reason is Reason.PICTURE

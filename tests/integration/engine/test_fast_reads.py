@@ -13,16 +13,16 @@ from pathlib import Path
 
 import pytest
 
-from dataplane import failpoints
-from dataplane.contracts import BlobRecord, RepairReason
+from dataplane.contracts.values import BlobRecord, RepairReason
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.stripes import SegmentRange
 from dataplane.errors import ObjectDamaged
+from dataplane.runtime import failpoints
 from dataplane.shards import spans
-from dataplane.shards.placing import WriteSettings
 from dataplane.shards.reader import ReadSettings, ShardReader
+from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
-from dataplane.transport.lanes import Lane
+from dataplane.transport.drive_executor import Lane
 from tests.support.engine import RING, Stores, make_stores
 
 SEGMENT = 1 << 18

@@ -9,7 +9,7 @@ from contextlib import closing
 
 import pytest
 
-from dataplane.transport.http_call import Answer, CallPool, HttpCall, Unreached
+from dataplane.net.http_client import Answer, CallPool, HttpCall, Unreached
 
 TARGET = "/a/../%7e%2f?token=hunter2%3d"
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from dataplane.jobs.notify_webhook import RETRY, NotDeliveredError, NotifyWebhook, Webhook
+from dataplane.notifications.delivery import RETRY, NotDeliveredError, NotifyWebhook, Webhook
 from tests.support.doubles.memory_tasks import ManualClock
 from tests.support.doubles.no_connections import no_connections
 from tests.support.programs.webhook_receiver import is_signed, webhook_receiver

@@ -18,7 +18,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
 from control.iam.issuers import IssuerKeys
-from dataplane.transport.http_call import CallPool, HttpCall, Unreached
+from dataplane.net.http_client import CallPool, HttpCall, Unreached
 from tests.support.doubles.no_connections import no_connections
 from tests.support.programs.certificates import make_certificate
 from tests.support.programs.open_id import KEY_ID, OpenIdIssuer

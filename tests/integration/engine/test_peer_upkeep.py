@@ -10,13 +10,13 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, Profile
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.cleanup.delete_object import DeleteObject, ShardsLeftError
 from dataplane.jobs.redundancy.repair_blob import RepairBlob, RepairIncomplete
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.shards.inspect import ShardState, inspect_shard
-from dataplane.shards.placing import WriteSettings
+from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
 from tests.support.doubles.blob_row import Rows
 from tests.support.engine import RING

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts import BlobRecord, Profile, StoreCondition, StoreState
+from dataplane.contracts.values import BlobRecord, Profile, StoreCondition, StoreState
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import QuorumNotReached
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.fragments import Patience
-from dataplane.shards.placing import WriteSettings
 from dataplane.shards.reader import ReadSettings, ShardReader
+from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import BlobWriter, ShardWriter, WrittenBlob
 from dataplane.transport.base import ShardMissing, StoreFailed
 from tests.support.engine import RING

@@ -8,8 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts import BlobRecord, BucketRecord, ObjectAttributes, StoreCondition
-from dataplane.jobs.leased import LeaseKeeper
+from dataplane.contracts.values import BlobRecord, BucketRecord, ObjectAttributes, StoreCondition
 from dataplane.jobs.redundancy.rebalance import Rebalance
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.pass_names import REBALANCE
@@ -17,6 +16,7 @@ from dataplane.jobs.scans.passes import PassKeeper
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.redundancy.sweep_rows import HealingRows
 from dataplane.metadata.store import MetadataStore
+from dataplane.tasks.leased import LeaseKeeper
 from tests.support.doubles.memory_tasks import MemoryPassRows
 from tests.support.engine import Engine, MemoryBody, running_engine
 from tests.support.metadata import make_bucket

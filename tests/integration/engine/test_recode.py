@@ -13,7 +13,8 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts import (
+from dataplane.contracts.seals import CustomerKey
+from dataplane.contracts.values import (
     BlobRecord,
     BucketRecord,
     CompletedPart,
@@ -24,14 +25,13 @@ from dataplane.contracts import (
 )
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.cleanup.delete_object import DeleteObject
-from dataplane.jobs.leased import LeaseKeeper
 from dataplane.jobs.redundancy.bucket_profiles import BucketProfiles
 from dataplane.jobs.redundancy.rebalance import INTERVAL_SECONDS, SHORT_SECONDS, Rebalance
 from dataplane.jobs.redundancy.recode import Recode
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassKeeper
-from dataplane.jobs.verify.blob_proof import BlobProver
+from dataplane.jobs.verify.blob_check import BlobProver
 from dataplane.jobs.verify.verdicts import Depth, Totals
 from dataplane.jobs.verify.verify import VerifiedBucket, Verifier
 from dataplane.metadata.listings.inventory import Inventory
@@ -39,7 +39,7 @@ from dataplane.metadata.redundancy.profile_marks import ProfileMarks
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.objects.settings import ObjectSettings
-from dataplane.seals import CustomerKey
+from dataplane.tasks.leased import LeaseKeeper
 from tests.support.crashes.damage import flip, shard_file
 from tests.support.engine import RING, MemoryBody
 from tests.support.metadata import assert_consistent, make_bucket, rows, take_lease

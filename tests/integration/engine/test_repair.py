@@ -11,8 +11,8 @@ from pathlib import Path
 
 import psycopg
 
-from dataplane.contracts import BlobRecord, BucketRecord, DeleteItem, ObjectAttributes, RepairReason
-from dataplane.failpoints import armed, failing, on_hit
+from dataplane.contracts.seals import CustomerKey
+from dataplane.contracts.values import BlobRecord, BucketRecord, DeleteItem, ObjectAttributes, RepairReason
 from dataplane.jobs.redundancy.repair_blob import RepairBlob
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
 from dataplane.jobs.redundancy.throttle import Throttle
@@ -20,7 +20,7 @@ from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.seals import CustomerKey
+from dataplane.runtime.failpoints import armed, failing, on_hit
 from dataplane.shards.inspect import ShardState, inspect_shard
 from dataplane.tasks.registry import Registry
 from dataplane.tasks.rules import Pacing

@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane import failpoints
-from dataplane.contracts import DeleteItem, RepairReason
+from dataplane.contracts.values import DeleteItem, RepairReason
 from dataplane.erasure.stripes import Stripes
-from dataplane.jobs.leased import LeaseLostError
 from dataplane.jobs.scans import passes as passes_module
 from dataplane.jobs.scans import scrub as scrub_module
 from dataplane.jobs.scans.passes import request_pass
+from dataplane.runtime import failpoints
+from dataplane.tasks.leased import LeaseLostError
 from tests.support.crashes.damage import DAMAGE, flip, shard_file, swap
 from tests.support.metadata import rows
 from tests.support.postgres import Databases

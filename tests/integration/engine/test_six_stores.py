@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts import BucketRecord, CompletedPart, DeleteItem, ObjectAttributes, Profile
+from dataplane.contracts.values import BucketRecord, CompletedPart, DeleteItem, ObjectAttributes, Profile
 from dataplane.errors import ObjectDamaged
 from dataplane.jobs.cleanup.delete_object import DeleteObject
 from dataplane.metadata.store import MetadataStore

@@ -10,14 +10,14 @@ from pathlib import Path
 
 import psycopg
 
-from dataplane.contracts import BucketRecord, DeleteItem, ObjectAttributes
+from dataplane.contracts.values import BucketRecord, DeleteItem, ObjectAttributes
 from dataplane.jobs.redundancy.repair_blob import RepairBlob
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.steward_jobs import node_periodic, steward_tasks
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.metadata.uploads.upload_upkeep import UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
 from dataplane.tasks.worker import run_tasks
 from tests.support.engine import Engine, MemoryBody, running_engine
 from tests.support.metadata import make_bucket, rows

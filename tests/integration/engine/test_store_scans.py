@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts import RepairReason
-from dataplane.jobs.leased import LeaseKeeper
+from dataplane.contracts.values import RepairReason
 from dataplane.jobs.scans.losses import LossSearch
 from dataplane.jobs.scans.pass_names import store_losses_name
 from dataplane.jobs.scans.passes import EndedPass, PassKeeper, PassState, Progress
 from dataplane.jobs.scans.store_scans import MIN_REST_SECONDS, StoreScans, rest_seconds_left
+from dataplane.tasks.leased import LeaseKeeper
 from tests.support.crashes.damage import shard_file
 from tests.support.postgres import Databases
 from tests.support.store_passes import PassBench, indexes_on, pass_bench

@@ -13,7 +13,8 @@ import psycopg
 import pytest
 
 from dataplane.checksums import new_digest
-from dataplane.contracts import (
+from dataplane.contracts.seals import CustomerKey
+from dataplane.contracts.values import (
     BlobRecord,
     BucketRecord,
     ChecksumAlgorithm,
@@ -27,17 +28,16 @@ from dataplane.contracts import (
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, Stripes
-from dataplane.jobs.verify.blob_proof import BlobProver
+from dataplane.jobs.verify.blob_check import BlobProver
 from dataplane.jobs.verify.verdicts import Depth, Finding, Redundancy, Totals
 from dataplane.jobs.verify.verify import OBJECTS_AT_ONCE, VerifiedBucket, Verifier
 from dataplane.metadata.listings.inventory import Inventory, Place
 from dataplane.metadata.store import MetadataStore
 from dataplane.objects.checksums import result_of
 from dataplane.objects.settings import ObjectSettings
-from dataplane.seals import CustomerKey
 from dataplane.shards.frames import frame_head, shard_seed
 from dataplane.shards.inspect import ShardFinding, ShardState
-from dataplane.shards.placing import WriteSettings
+from dataplane.shards.store_selection import WriteSettings
 from tests.support.crashes.damage import flip, shard_file, swap, truncate
 from tests.support.engine import RING, Engine, MemoryBody, running_engine
 from tests.support.metadata import make_bucket

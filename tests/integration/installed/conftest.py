@@ -11,7 +11,18 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[3]
-IN_WHEEL = ("anvil", "anvil_site", "client/anvil", "control", "dataplane", "gossip", "s3gateway", "requirements")
+IN_WHEEL = (
+    "anvil",
+    "anvil_cli",
+    "anvil_http",
+    "anvil_site",
+    "client/anvil",
+    "control",
+    "dataplane",
+    "gossip",
+    "s3gateway",
+    "requirements",
+)
 
 
 @pytest.fixture(scope="session")

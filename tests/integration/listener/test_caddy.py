@@ -12,7 +12,7 @@ from functools import partial
 import grpc
 import pytest
 
-from anvil_site.listener.limits import Limits
+from anvil_http.limits import Limits
 from tests.support.listener import Running, listening, pattern
 from tests.support.programs.caddy import caddy
 from tests.support.requests.grpc_service import NAME, EchoService

@@ -13,9 +13,9 @@ import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
-from anvil_site.listener.grpc_direct import DirectCall
-from anvil_site.listener.grpc_wire import decode_status_message, frame_message
-from anvil_site.listener.limits import Limits
+from anvil_http.grpc.calls import DirectCall
+from anvil_http.http2.grpc_wire import decode_status_message, frame_message
+from anvil_http.limits import Limits
 from tests.support.listener import Running, listening, pattern
 from tests.support.requests.grpc_service import NAME, EchoService
 from tests.support.requests.raw_http2 import (

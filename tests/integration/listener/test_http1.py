@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from anvil_site.listener.limits import Limits
+from anvil_http.limits import Limits
 from tests.support.listener import Running, listening, pattern, reply
 from tests.support.requests.raw_http1 import RawHttp1
 from tests.support.waiting import wait_until

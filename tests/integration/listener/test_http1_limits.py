@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from anvil_site.listener.limits import Limits
+from anvil_http.limits import Limits
 from tests.support.listener import listening
 from tests.support.requests.raw_http1 import RawHttp1
 from tests.support.requests.raw_http2 import PREFACE, RawHttp2

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from anvil_site.listener.limits import Limits
+from anvil_http.limits import Limits
 from tests.support.listener import listening
 from tests.support.requests.raw_http2 import (
     ACK,

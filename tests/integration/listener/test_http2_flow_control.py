@@ -6,7 +6,7 @@ import resource
 
 import pytest
 
-from anvil_site.listener.limits import Limits
+from anvil_http.limits import Limits
 from tests.support.listener import listening, pattern
 from tests.support.requests.raw_http2 import (
     DATA,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 import threading
 
-from anvil_site.listener.limits import Limits
+from anvil_http.limits import Limits
 from tests.support.listener import Running, listening, pattern
 from tests.support.requests.raw_http2 import GOAWAY, MAX_CONCURRENT_STREAMS, PING, RawHttp2, frame
 from tests.support.waiting import wait_until

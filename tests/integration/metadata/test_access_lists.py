@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts import DeleteItem, ObjectAttributes, Versioning
+from dataplane.contracts.values import DeleteItem, ObjectAttributes, Versioning
 from dataplane.errors import OperationAborted
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.kinds import JournalKind

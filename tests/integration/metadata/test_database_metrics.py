@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts import DeleteItem, Versioning, WriteConditions
+from dataplane.contracts.values import DeleteItem, Versioning, WriteConditions
 from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.database.slow_queries import Threshold
 from dataplane.metadata.store import MetadataStore

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts import NULL_VERSION, BucketRecord, Deleted, DeleteItem, ObjectAttributes, Versioning
+from dataplane.contracts.values import NULL_VERSION, BucketRecord, Deleted, DeleteItem, ObjectAttributes, Versioning
 from dataplane.errors import (
     InvalidArgument,
     MarkerNotAllowed,

@@ -8,23 +8,23 @@ from typing import Any
 import pytest
 
 from dataplane.access.policy.scope import KeyScope
-from dataplane.contracts import DeleteItem, ObjectVersion
+from dataplane.contracts.values import DeleteItem, ObjectVersion
 from dataplane.errors import IndexNotReady, InvalidArgument
-from dataplane.indexes.definition import IndexDefinition
-from dataplane.jobs.embed_documents import EmbedDocuments
-from dataplane.jobs.index_documents import LEASE, IndexDocuments
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import TaskRows
+from dataplane.search.backend import DatabaseWords, WordStore
 from dataplane.search.document_vectors import FIRST_TENANT, DocumentVectors
 from dataplane.search.embeddings import Embeddings, EmbeddingServer
-from dataplane.search.opensearch_client import OpenSearch
-from dataplane.search.opensearch_words import OpenSearchWords
+from dataplane.search.indexer.embed_documents import EmbedDocuments
+from dataplane.search.indexer.index_documents import LEASE, IndexDocuments
+from dataplane.search.model.definition import IndexDefinition
+from dataplane.search.opensearch.client import OpenSearch
+from dataplane.search.opensearch.index import OpenSearchWords
+from dataplane.search.paging import Reader
 from dataplane.search.query import parse_query
-from dataplane.search.searches import Searches
 from dataplane.search.semantic import SemanticSearches
-from dataplane.search.walks import Reader
-from dataplane.search.word_store import DatabaseWords, WordStore
+from dataplane.search.service import Searches
 from dataplane.tasks.registry import Postponed
 from tests.support.doubles.memory_tasks import ManualClock
 from tests.support.metadata import make_bucket, make_inline, rows, take_lease

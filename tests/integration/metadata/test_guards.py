@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from dataplane.contracts import NULL_VERSION, BucketRecord, DeleteItem, NewVersion, Versioning
+from dataplane.contracts.guards import FormerPut, Guards, PutBefore, PutToken
+from dataplane.contracts.values import NULL_VERSION, BucketRecord, DeleteItem, NewVersion, Versioning
 from dataplane.errors import PreconditionFailed, TokenReused
-from dataplane.guards import FormerPut, Guards, PutBefore, PutToken
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.versions import guards
 from tests.support.metadata import assert_consistent, make_bucket, make_inline, rows

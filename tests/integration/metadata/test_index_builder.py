@@ -8,22 +8,22 @@ from typing import Any
 import pytest
 
 from dataplane.access.policy.scope import KeyScope
-from dataplane.contracts import BucketRecord, DeleteItem, ObjectAttributes, ObjectVersion
+from dataplane.contracts.values import BucketRecord, DeleteItem, ObjectAttributes, ObjectVersion
 from dataplane.errors import IndexNotReady, ObjectDamaged
-from dataplane.indexes.definition import FieldKind, IndexDefinition
-from dataplane.indexes.filters import EVERYTHING
-from dataplane.jobs import index_documents
-from dataplane.jobs.document_texts import SMALL_BYTES
-from dataplane.jobs.index_documents import LEASE, IndexDocuments
-from dataplane.metadata.indexes.document_search import BOUNDS, Bounds
-from dataplane.metadata.indexes.retry_rows import TRIES
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
-from dataplane.metadata.listings.object_search import RowSearch
 from dataplane.metadata.store import MetadataStore
 from dataplane.search import fence, index_report
+from dataplane.search.indexer import index_documents
+from dataplane.search.indexer.document_texts import SMALL_BYTES
+from dataplane.search.indexer.index_documents import LEASE, IndexDocuments
+from dataplane.search.model.definition import FieldKind, IndexDefinition
+from dataplane.search.model.filters import EVERYTHING
+from dataplane.search.paging import Reader
+from dataplane.search.postgres.document_search import BOUNDS, Bounds
+from dataplane.search.postgres.object_search import RowSearch
+from dataplane.search.postgres.retry_rows import TRIES
 from dataplane.search.query import parse_query
-from dataplane.search.searches import Page, Searches
-from dataplane.search.walks import Reader
+from dataplane.search.service import Page, Searches
 from tests.support.metadata import make_bucket, make_inline, rows, take_lease
 
 JOB = "text-indexes"

@@ -9,11 +9,11 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from dataplane.contracts import ObjectVersion
+from dataplane.contracts.values import ObjectVersion
 from dataplane.errors import IndexNotReady
-from dataplane.indexes import analysis_v1
-from dataplane.metadata.indexes.format_fence import FORMAT_1_LEASE
 from dataplane.metadata.store import MetadataStore
+from dataplane.search.model import analysis_v1
+from dataplane.search.postgres.format_fence import FORMAT_1_LEASE
 from tests.support.indexed_bucket import IndexedBucket, InlineObjects
 from tests.support.metadata import rows, take_lease
 

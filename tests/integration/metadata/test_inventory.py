@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts import BucketRecord, DeleteItem, ObjectAttributes, ObjectVersion, Versioning
+from dataplane.contracts.values import BucketRecord, DeleteItem, ObjectAttributes, ObjectVersion, Versioning
 from dataplane.metadata.listings.inventory import Inventory, Place
 from dataplane.metadata.store import MetadataStore
 from tests.support.metadata import make_bucket, make_inline, make_joined, make_part, make_sharded, rows

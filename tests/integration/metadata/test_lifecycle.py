@@ -9,14 +9,10 @@ from datetime import UTC, datetime, timedelta
 import psycopg
 import pytest
 
-from dataplane import failpoints
-from dataplane.contracts import BucketRecord, Deleted, DeleteItem, ObjectAttributes, Versioning
+from dataplane.contracts.values import BucketRecord, Deleted, DeleteItem, ObjectAttributes, Versioning
 from dataplane.jobs.cleanup.lifecycle import NAME, Lifecycle, Reach
-from dataplane.jobs.leased import LeaseKeeper, LeaseLostError
-from dataplane.jobs.replication import key_task
 from dataplane.jobs.scans.passes import PassKeeper, request_pass
 from dataplane.lifecycle.document import write_configuration
-from dataplane.lifecycle.replication import Replication, ReplicationRule
 from dataplane.lifecycle.rules import (
     Calendar,
     Configuration,
@@ -31,8 +27,12 @@ from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.metadata.uploads.upload_upkeep import UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
 from dataplane.metadata.versions.expiry import Change, ExpiryRows
+from dataplane.replication.job import key_task
+from dataplane.replication.rules import Replication, ReplicationRule
+from dataplane.runtime import failpoints
+from dataplane.tasks.leased import LeaseKeeper, LeaseLostError
 from tests.support.metadata import (
     assert_consistent,
     make_bucket,

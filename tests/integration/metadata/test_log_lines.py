@@ -10,8 +10,8 @@ from unittest.mock import DEFAULT, AsyncMock
 
 import pytest
 
-from anvil_site.log_files import LogFile
-from anvil_site.node.log_delivery import AT_ONCE, LogDelivery
+from anvil_site.node.features.log_delivery import AT_ONCE, LogDelivery
+from anvil_site.observability.log_files import LogFile
 from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.statistics import log_rows
 from dataplane.metadata.statistics.log_rows import LogRows

@@ -11,9 +11,9 @@ import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from dataplane.errors import MetadataUnavailable
-from dataplane.metadata.database import patient_connection
-from dataplane.metadata.database.patient_connection import HOPELESS_AFTER
+from dataplane.metadata.database import timeout_connection
 from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.timeout_connection import HOPELESS_AFTER
 from dataplane.metadata.store import MetadataStore
 from tests.support.metadata import assert_consistent, make_bucket, make_inline
 from tests.support.programs.silent_relay import silent_relay
@@ -53,7 +53,7 @@ async def test_lookups_go_on_after_every_connection_went_silent(
     regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The server's host is gone without a word and another one answers: no lookup waits for the dead."""
-    monkeypatch.setattr(patient_connection, "SILENT_SECONDS", 0.5)
+    monkeypatch.setattr(timeout_connection, "SILENT_SECONDS", 0.5)
     bucket = make_bucket(regional_url)
     async with silent_relay(regional_url) as relay:
         store = MetadataStore(relay.url)

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from dataplane.contracts import (
+from dataplane.contracts.values import (
     BucketRecord,
     Checksum,
     ChecksumAlgorithm,
@@ -21,7 +21,7 @@ from dataplane.contracts import (
 from dataplane.errors import ChangedSince, InvalidPart, NoSuchUpload, OperationAborted, PreconditionFailed
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.kinds import JournalKind
-from dataplane.metadata.uploads.upload_upkeep import UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
 from dataplane.ports import FAR, Portion
 from tests.support.metadata import (
     assert_consistent,

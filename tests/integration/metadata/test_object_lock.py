@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts import (
+from dataplane.contracts.values import (
     NULL_VERSION,
     BucketRecord,
     DefaultRetention,

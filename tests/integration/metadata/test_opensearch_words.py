@@ -10,18 +10,18 @@ from typing import Any
 import pytest
 
 from dataplane.access.policy.scope import KeyScope
-from dataplane.contracts import DeleteItem, ObjectAttributes
+from dataplane.contracts.values import DeleteItem, ObjectAttributes
 from dataplane.errors import IndexNotReady
-from dataplane.indexes.definition import IndexDefinition
-from dataplane.jobs.index_documents import LEASE, IndexDocuments
 from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRange, Ranges
 from dataplane.metadata.store import MetadataStore
-from dataplane.search.opensearch_client import OpenSearch, OpenSearchFailed
-from dataplane.search.opensearch_words import OpenSearchWords
+from dataplane.search.backend import WordStore
+from dataplane.search.indexer.index_documents import LEASE, IndexDocuments
+from dataplane.search.model.definition import IndexDefinition
+from dataplane.search.opensearch.client import OpenSearch, OpenSearchFailed
+from dataplane.search.opensearch.index import OpenSearchWords
+from dataplane.search.paging import Reader
 from dataplane.search.query import parse_query
-from dataplane.search.searches import Searches
-from dataplane.search.walks import Reader
-from dataplane.search.word_store import WordStore
+from dataplane.search.service import Searches
 from tests.support.indexed_bucket import InlineObjects
 from tests.support.metadata import make_bucket, make_inline, take_lease
 from tests.support.programs.open_search import CREDENTIALS, OpenSearchServer, open_search

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts import (
+from dataplane.contracts.values import (
     BucketRecord,
     Checksum,
     ChecksumAlgorithm,

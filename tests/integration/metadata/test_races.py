@@ -10,13 +10,13 @@ from typing import Any
 import psycopg
 import pytest
 
-from dataplane.contracts import Deleted, DeleteItem, Versioning, WriteConditions
+from dataplane.contracts.values import Deleted, DeleteItem, Versioning, WriteConditions
 from dataplane.errors import NoSuchBucket, NoSuchKey, OperationAborted, PreconditionFailed
 from dataplane.jobs.cleanup.delete_bucket import DeleteBucket
 from dataplane.metadata.buckets.bucket_states import RegionalBucketStates
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.metadata.uploads.upload_upkeep import UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
 from dataplane.metadata.versions import commit
 from tests.support.metadata import (
     assert_consistent,

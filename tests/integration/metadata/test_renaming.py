@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from dataplane.contracts import BucketRecord, DeleteItem, ReadConditions, Rename, Versioning
+from dataplane.contracts.values import BucketRecord, DeleteItem, ReadConditions, Rename, Versioning
 from dataplane.errors import (
     DomainError,
     NoSuchKey,

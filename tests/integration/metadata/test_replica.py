@@ -15,10 +15,10 @@ import pytest
 from prometheus_client import Histogram
 
 from anvil_site.databases.postgres import REGIONAL_DATABASE, EmbeddedPostgres
-from dataplane import metrics
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.values import BucketRecord
 from dataplane.metadata.database import direct_statements, pool, replica
 from dataplane.metadata.store import MetadataStore
+from dataplane.telemetry import metrics
 from tests.support.metadata import make_bucket, make_inline
 from tests.support.postgres import TEST_SETTINGS
 from tests.support.programs.pgbouncer import pgbouncer

@@ -7,10 +7,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.values import BucketRecord
 from dataplane.metadata.statistics.statistics_rows import StatisticsRows
 from dataplane.metadata.store import MetadataStore
-from dataplane.traffic import REGION, Tally, bucket_subject, percentile, tenant_subject
+from dataplane.telemetry.traffic import REGION, Tally, bucket_subject, percentile, tenant_subject
 from tests.support.metadata import make_bucket, rows, take_lease
 
 SUMS = "SELECT sum(requests)::int, sum(client_errors)::int, sum(received_bytes)::int FROM statistics WHERE subject = %s"

@@ -6,12 +6,12 @@ from collections.abc import AsyncIterator, Sequence
 
 import pytest
 
-from dataplane.contracts import DeleteItem, ObjectVersion
+from dataplane.contracts.values import DeleteItem, ObjectVersion
 from dataplane.errors import InvalidArgument
-from dataplane.indexes.languages import LANGUAGES
-from dataplane.indexes.texts import Reason
-from dataplane.metadata.indexes.stemmer import Stemmer
 from dataplane.metadata.store import MetadataStore
+from dataplane.search.model.languages import LANGUAGES
+from dataplane.search.model.texts import Reason
+from dataplane.search.postgres.stemmer import Stemmer
 from tests.support.indexed_bucket import IndexedBucket, read_all
 from tests.support.metadata import rows
 

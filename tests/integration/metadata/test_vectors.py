@@ -11,14 +11,14 @@ import psycopg
 import pytest
 
 from dataplane.errors import NoSuchResource
-from dataplane.indexes.filters import parse_filter
-from dataplane.jobs.vector_upkeep import VectorJob
-from dataplane.leases.state import HeldLease
 from dataplane.metadata.listings.key_ranges import KeyRange
 from dataplane.metadata.store import MetadataStore
-from dataplane.metadata.vectors.store import VectorStore
-from dataplane.metadata.vectors.upkeep import GRAPH_FROM, VectorUpkeep
-from dataplane.metadata.vectors.values import IndexDefinition, Metric, Mode, Nearest, NewVector, VectorIndex
+from dataplane.search.model.filters import parse_filter
+from dataplane.search.vectors.store import VectorStore
+from dataplane.search.vectors.upkeep import GRAPH_FROM, VectorUpkeep
+from dataplane.search.vectors.upkeep_job import VectorJob
+from dataplane.search.vectors.values import IndexDefinition, Metric, Mode, Nearest, NewVector, VectorIndex
+from dataplane.tasks.lease_state import HeldLease
 from tests.support.waiting import until
 
 DIMENSION = 16

@@ -13,7 +13,7 @@ import pytest
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
-from dataplane.contracts import (
+from dataplane.contracts.values import (
     NO_CONDITIONS,
     NULL_VERSION,
     BucketRecord,

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from anvil_site.process_statistics import node_processes
+from anvil_site.observability.process_statistics import node_processes
 from tests.integration.node.conftest import StartNode
 
 SECOND_START_SECONDS = 3.0

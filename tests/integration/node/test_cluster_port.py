@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from anvil_site.node.cluster.cluster_port import open_cluster_port
-from anvil_site.node.processes.listening import CannotBind
+from anvil_site.node.processes.sockets import CannotBind
 from gossip.addresses import ClusterAddress
 
 ANY_PORT = ClusterAddress("ip4", "127.0.0.1", 0)

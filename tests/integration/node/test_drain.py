@@ -11,10 +11,10 @@ import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
+from benchmarks.bench.signing import Signer
+from benchmarks.bench.target import Target
 from tests.integration.node.conftest import Node, StartNode
 from tests.integration.node.test_lives import connect, is_refused
-from tests.performance.bench.signing import Signer
-from tests.performance.bench.target import Target
 from tests.support.crashes.halfway import AllKinds, content
 from tests.support.waiting import wait_until
 

@@ -17,7 +17,7 @@ from dataplane.native.v1 import (
     uploads_pb2,
     uploads_pb2_grpc,
 )
-from s3gateway.operations.links import LINK
+from s3gateway.operations.extensions.links import LINK
 from tests.integration.node.conftest import Node, StartNode
 
 MIB = 1 << 20

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
+from benchmarks.bench.signing import Signer
+from benchmarks.bench.target import Target
+from benchmarks.limits.crowd import crowd
+from benchmarks.limits.memory import NodeMemory
+from benchmarks.limits.transfers import Job, Transfers
 from tests.integration.node.conftest import Node, StartNode
 from tests.integration.node.test_drain import target_of
-from tests.performance.bench.signing import Signer
-from tests.performance.bench.target import Target
-from tests.performance.limits.crowd import crowd
-from tests.performance.limits.memory import NodeMemory
-from tests.performance.limits.transfers import Job, Transfers
 from tests.support.requests.raw_http1 import RawHttp1, Reply
 from tests.support.waiting import wait_until
 

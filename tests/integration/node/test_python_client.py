@@ -23,7 +23,7 @@ from anvil.client import (
     PreconditionFailed,
     Unauthenticated,
 )
-from anvil.client.operations import parts, searches
+from anvil.client.operations import multipart, searches
 from tests.integration.node.conftest import Node
 from tests.support.manual.blocks import code_blocks
 from tests.support.node_process import ROOT
@@ -90,8 +90,8 @@ def test_objects_are_those_of_s3(client: Client, node: Node) -> None:
 
 
 def test_a_large_body_is_one_object(client: Client, node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(parts, "PART_BYTES", 5 << 20)
-    monkeypatch.setattr(parts, "LARGE_BYTES", 10 << 20)
+    monkeypatch.setattr(multipart, "PART_BYTES", 5 << 20)
+    monkeypatch.setattr(multipart, "LARGE_BYTES", 10 << 20)
     photos, body = client.create_bucket("photos", exist_ok=True), LARGE * 3
     photos.put("large", body, metadata={"by": "ann"}, if_absent=True, sha256=hashlib.sha256(body).digest())
     with pytest.raises(PreconditionFailed):

@@ -8,7 +8,7 @@ import os
 import pytest
 
 from anvil.s3.request_signing import Credential
-from anvil_site.node.remote_store import Endpoint, RemoteStores, Unreachable
+from dataplane.replication.remote import Endpoint, RemoteStores, Unreachable
 from tests.support.node_process import free_ports
 
 

@@ -17,7 +17,7 @@ from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.local_changes import find_changes
 from anvil.personaldb.engine.pull import open_live
 from anvil.personaldb.engine.sync import SharedFile
-from anvil.personaldb.format.tables import changes_in, difference
+from anvil.personaldb.format.changesets import changes_in, difference
 from tests.support.doubles.memory_group import MemoryGroup
 
 SCHEMA = """

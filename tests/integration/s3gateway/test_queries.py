@@ -13,8 +13,8 @@ import duckdb
 import pytest
 
 from dataplane.errors import Overloaded
+from s3gateway.select.channel import FrameKind, Task
 from s3gateway.select.engine import open_engine
-from s3gateway.select.link import FrameKind, Task
 from s3gateway.select.queries import Queries, QueryLimits, QueryLost
 from s3gateway.select.selection import CsvInput, CsvOutput, ParquetInput, Selection
 from tests.support.waiting import until

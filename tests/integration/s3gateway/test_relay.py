@@ -12,7 +12,7 @@ from aiohttp import web
 from s3gateway.app import S3Gateway
 from s3gateway.regions import relay as relay_module
 from s3gateway.regions.relay import Relay
-from s3gateway.regions.relay_mark import RelayKeys
+from s3gateway.regions.relay_header import RelayKeys
 from s3gateway.settings import GatewaySettings
 from tests.support.gateway import Fixture, gateway_over
 from tests.support.node_process import free_ports

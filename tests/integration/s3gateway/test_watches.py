@@ -11,13 +11,13 @@ from typing import Any
 import psycopg
 import pytest
 
-from dataplane.contracts import BucketRecord, DeleteItem
+from dataplane.contracts.values import BucketRecord, DeleteItem
 from dataplane.metadata.journal.change_order import Look
 from dataplane.metadata.journal.journal_tail import JournalTail
 from dataplane.metadata.store import MetadataStore
 from dataplane.watch import watches as watches_module
 from dataplane.watch.errors import WatchCursorExpired, WatchTokenInvalid
-from dataplane.watch.wanted import Wanted
+from dataplane.watch.filters import Wanted
 from dataplane.watch.watches import Watches
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.gateway import gateway_over

@@ -102,11 +102,11 @@ async def told_to_go_on() -> None:
 
 async def write_under_the_lease(work: Work) -> None:
     """Tries for the lease until it has it. Its writer does not look at the lease: only the database stops it."""
-    from dataplane.jobs.leased import LeaseKeeper, LeaseLostError
-    from dataplane.leases.state import HeldLease
     from dataplane.metadata.database.pool import Connection, MetadataPool
     from dataplane.metadata.tasks.lease_guard import write_under
     from dataplane.metadata.tasks.lease_rows import LeaseRows
+    from dataplane.tasks.lease_state import HeldLease
+    from dataplane.tasks.leased import LeaseKeeper, LeaseLostError
 
     pool = MetadataPool(work.url, size=2, statement_seconds=2.0)
     await pool.open()

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from dataplane.contracts import (
+from dataplane.contracts.values import (
     BlobRecord,
     BucketRecord,
     CompletedPart,
@@ -30,7 +30,6 @@ from dataplane.contracts import (
 )
 from dataplane.errors import BucketAlreadyOwnedByYou, NoSuchBucket, NoSuchKey, NoSuchUpload
 from dataplane.jobs.cleanup.delete_object import DeleteObject
-from dataplane.jobs.leased import LeaseKeeper
 from dataplane.jobs.redundancy.rebalance import Rebalance
 from dataplane.jobs.redundancy.recode import Recode
 from dataplane.jobs.redundancy.repair_blob import RepairBlob
@@ -44,8 +43,9 @@ from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.store import ObjectStore
 from dataplane.shards.identity import NotAStore, prepare_store, read_identity
 from dataplane.shards.inspect import ShardState, inspect_shard
-from dataplane.shards.placing import WriteSettings
+from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
+from dataplane.tasks.leased import LeaseKeeper
 from tests.support.crashes.damage import shard_file
 from tests.support.doubles.memory_tasks import MemoryPassRows
 from tests.support.engine import Engine, MemoryBody

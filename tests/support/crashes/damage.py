@@ -6,11 +6,11 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from dataplane.contracts import BlobRecord
+from dataplane.contracts.values import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, Stripes
 from dataplane.shards.layout import shard_path
-from dataplane.shards.placing import WriteSettings
+from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
 from tests.support.engine import RING, Stores, make_stores
 

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 from types import TracebackType
 from typing import Protocol, Self
 
-from tests.performance.bench.target import Target
+from benchmarks.bench.target import Target
 from tests.support.requests.raw_http2 import INITIAL_WINDOW_SIZE, RawHttp2
 
 MIB = 1 << 20

@@ -9,8 +9,8 @@ from typing import Any
 import uvicorn
 from uvicorn.server import ServerState
 
-from anvil_site.listener.limits import Limits
-from anvil_site.listener.protocol import mux_protocol
+from anvil_http.limits import Limits
+from anvil_http.multiplexer import mux_protocol
 
 
 class FakeTransport(asyncio.Transport):

@@ -8,7 +8,8 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import count
 
-from dataplane.contracts import NOTHING_SAID, BucketRecord, Credential, DocumentKind, Grant, Principal
+from dataplane.contracts.seals import NamedKey
+from dataplane.contracts.values import NOTHING_SAID, BucketRecord, Credential, DocumentKind, Grant, Principal
 from dataplane.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
@@ -16,7 +17,6 @@ from dataplane.errors import (
     InvalidToken,
     NoSuchBucket,
 )
-from dataplane.seals import NamedKey
 
 EVERYTHING = (Grant("*", "*"),)
 

@@ -10,10 +10,10 @@ import random
 from collections.abc import AsyncIterator, Sequence
 from datetime import UTC, datetime, timedelta
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.values import BucketRecord
 from dataplane.metadata.journal.change_order import ChangePlace, ChangesDropped, Chunk, Look, cuts
 from dataplane.metadata.tasks.kinds import JournalEvent, JournalKind
-from dataplane.watch.wanted import Wanted
+from dataplane.watch.filters import Wanted
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 BUCKETS = [BucketRecord(number, f"bucket-{number}", number, f"tenant-{number}", "local", START) for number in (1, 2)]

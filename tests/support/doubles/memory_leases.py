@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.guards import Fence
+from dataplane.contracts.values import BucketRecord
 from dataplane.errors import LeaseHeld, LeaseLost
-from dataplane.guards import Fence
 from dataplane.metadata.tasks.user_lease_rows import UserLease
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)

@@ -13,7 +13,8 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from dataplane.contracts import (
+from dataplane.contracts.pages import ListedObject, ListedVersion, ObjectPage, PartPage, UploadPage, VersionPage
+from dataplane.contracts.values import (
     NO_CONDITIONS,
     NULL_VERSION,
     BlobRecord,
@@ -43,7 +44,6 @@ from dataplane.errors import (
     OperationAborted,
     PreconditionFailed,
 )
-from dataplane.pages import ListedObject, ListedVersion, ObjectPage, PartPage, UploadPage, VersionPage
 from dataplane.ports import Portion
 from tests.support.doubles.portions import narrowed
 

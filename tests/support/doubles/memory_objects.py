@@ -15,7 +15,10 @@ from typing import Any
 from uuid import UUID
 
 from dataplane.checksums import new_digest
-from dataplane.contracts import (
+from dataplane.contracts.guards import FormerPut, Guards, PutBefore, PutToken
+from dataplane.contracts.pages import ListedObject, ListedVersion, ObjectPage, PartPage, UploadPage, VersionPage
+from dataplane.contracts.seals import ObjectSeal
+from dataplane.contracts.values import (
     NO_CONDITIONS,
     NULL_VERSION,
     BlobRecord,
@@ -60,11 +63,8 @@ from dataplane.errors import (
     TokenReused,
     VersioningRequired,
 )
-from dataplane.guards import FormerPut, Guards, PutBefore, PutToken
-from dataplane.objects.sealed import Seals
-from dataplane.pages import ListedObject, ListedVersion, ObjectPage, PartPage, UploadPage, VersionPage
+from dataplane.objects.sse import Seals
 from dataplane.ports import Body, Portion
-from dataplane.seals import ObjectSeal
 from s3gateway.body.checksums import encode_checksum
 from tests.support.doubles.portions import narrowed
 

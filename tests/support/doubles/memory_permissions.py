@@ -1,14 +1,14 @@
-"""`dataplane.authz.port.HeldPermissions` over relationships in memory, with the schema that Anvil has ready."""
+"""`dataplane.relations.port.HeldPermissions` over relationships in memory, with the schema that Anvil has ready."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from dataplane.authz.bucket_schema import READY_SCHEMA
-from dataplane.authz.evaluate import YES, Check, Facts
-from dataplane.authz.relationship import Relationship, Subject, Thing, parse_relationship
-from dataplane.authz.schema_text import parse_schema
 from dataplane.errors import OverLimit
+from dataplane.relations.bucket_schema import READY_SCHEMA
+from dataplane.relations.evaluate import YES, Check, Facts
+from dataplane.relations.relationship import Relationship, Subject, Thing, parse_relationship
+from dataplane.relations.schema_parser import parse_schema
 
 
 class MemoryPermissions:

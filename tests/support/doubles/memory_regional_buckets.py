@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 
-from dataplane.contracts import Versioning
+from dataplane.contracts.values import Versioning
 
 
 class MemoryRegionalBuckets:

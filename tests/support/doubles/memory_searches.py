@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.values import BucketRecord
 from dataplane.errors import NoTextIndex
-from dataplane.indexes.definition import IndexDefinition
-from dataplane.metadata.indexes.index_rows import TextIndex
+from dataplane.search.model.definition import IndexDefinition
+from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.query import Query
-from dataplane.search.searches import MayRead, Page, Reader
+from dataplane.search.service import MayRead, Page, Reader
 
 
 class MemoryIndexes:

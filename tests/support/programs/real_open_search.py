@@ -21,7 +21,7 @@ from tests.support.programs.open_search import REAL_URL
 from tests.support.waiting import wait_until
 
 TESTS = (
-    "tests/unit/dataplane/search/test_opensearch_words.py",
+    "tests/unit/dataplane/search/opensearch/test_index.py",
     "tests/integration/metadata/test_opensearch_words.py",
     "tests/integration/metadata/test_embed_documents.py",
     "tests/property/test_search_secrecy.py",

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 
-from anvil_site.s3client.main import main
+from anvil_cli.main import main
 from tests.support.doubles.aws_s3 import AwsS3, aws_s3
 from tests.support.programs.other_stores import OtherStore
 

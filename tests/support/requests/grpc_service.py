@@ -10,7 +10,7 @@ from typing import Any
 import grpc
 import grpc.aio
 
-from dataplane.native.long_message import LongMessage
+from dataplane.native.zero_copy import LongMessage
 
 NAME = "anvil.test.Echo"
 

@@ -13,9 +13,9 @@ from django.core.management import get_commands
 
 from anvil_site import __version__
 from anvil_site.cli import main, needs_database, translate
+from control.management.command_names import with_name
 from control.management.command_table import COMMAND_TABLE
 from control.management.commands import tasks_list, tenants_create, users_create
-from control.management.spelling import with_name
 from control.models import Role
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.services.repair.tasks import State

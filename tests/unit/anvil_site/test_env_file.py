@@ -9,7 +9,7 @@ import pytest
 
 from anvil_site.configuration.env_file import decoded, parse_env_file
 from anvil_site.configuration.option_checks import with_comments
-from anvil_site.configuration.option_rows import BadOptions
+from anvil_site.configuration.option_definition import BadOptions
 from anvil_site.configuration.option_sources import load_options
 
 OPTIONS = frozenset(("REGION", "JWT_SECRET", "JWT_SECRET_FILE"))

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from anvil_site.importing.documents import parse
-from anvil_site.importing.lifecycle import lifecycle_text, translate_rules
-from anvil_site.importing.policies import translate_policy
+from anvil_cli.s3_import.documents import parse
+from anvil_cli.s3_import.lifecycle import lifecycle_text, translate_rules
+from anvil_cli.s3_import.policies import translate_policy
 from dataplane.lifecycle.rules import Filter, Rule
 from s3gateway.http.errors import S3Error
 from s3gateway.shapes.rules.lifecycle import parse_lifecycle

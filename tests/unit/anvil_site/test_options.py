@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from anvil_site.configuration.option_definition import BadOptions
 from anvil_site.configuration.option_kinds import Address
-from anvil_site.configuration.option_rows import BadOptions
 from anvil_site.configuration.option_sources import (
     add_flags,
     environment_with_flags,
@@ -19,7 +19,7 @@ from anvil_site.configuration.option_sources import (
     text_of,
 )
 from anvil_site.configuration.options import OPTIONS, Options
-from dataplane.contracts import Profile
+from dataplane.contracts.values import Profile
 
 KEY = "0f" * 32
 DATABASES = {

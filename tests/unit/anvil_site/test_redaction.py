@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from anvil_site import logs
 from anvil_site.management.redaction import redact_log_line, redact_text
+from anvil_site.observability import logs
 from dataplane.errors import NoSuchKey
 
 pytestmark = pytest.mark.slow  # the first use loads all modules of the server

@@ -7,12 +7,12 @@ from uuid import UUID
 
 import pytest
 
-from anvil_site.backup.target import BackupFailed
+from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.snapshots.catalog import Catalog, Schedule
 from anvil_site.snapshots.descriptor import Descriptor
 from anvil_site.snapshots.layout import SnapshotLayout
-from anvil_site.snapshots.recovery.adoption import Adoption, Coding, Sighting, adopt
-from dataplane.contracts import StoreRecord
+from anvil_site.snapshots.recovery.placement import Adoption, Coding, Sighting, adopt
+from dataplane.contracts.values import StoreRecord
 from dataplane.jobs.scans.orphan_rules import OrphanRules
 from dataplane.shards import snapshot_ids
 from dataplane.shards.blob_ids import new_blob_id

@@ -10,8 +10,8 @@ from urllib.parse import quote_plus
 import pytest
 from django.core.management import call_command
 
+from anvil_cli.s3.watch import Told
 from anvil_site.management.commands import search, watch
-from anvil_site.management.watch_client import Told
 
 HOSTILE = "a\x1b[2J\x9b1A\r\nforged\u202e"
 

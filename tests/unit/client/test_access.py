@@ -8,8 +8,8 @@ import grpc
 import pytest
 
 from anvil.client import Client, Unavailable
-from anvil.client.connection.access import Access, find_access
 from anvil.client.connection.bearer import Metadata
+from anvil.client.connection.config import Access, find_access
 from tests.support.doubles.fake_store import SECRET, fake_store
 from tests.support.programs.certificates import make_certificate
 

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from anvil.s3.failures import Refused
+from anvil.s3.errors import Refused
 from anvil.s3.retries import retry_delay
 
 

@@ -12,7 +12,7 @@ import grpc
 import pytest
 
 from anvil.client import AsyncClient, Bucket, InvalidArgument, PermissionDenied, Unavailable
-from anvil.client.operations import parts as in_parts
+from anvil.client.operations import multipart as in_parts
 from tests.support.doubles.fake_store import SECRET, Failure, FakeStore
 
 MIB = 1 << 20

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from anvil.client import protocol as pb
-from anvil.client.connection.pieces import LONG_BYTES, read_piece
+from anvil.client.connection.download_chunks import LONG_BYTES, read_piece
 
 
 @pytest.mark.parametrize("size", [0, 100, LONG_BYTES - 1, LONG_BYTES, 1 << 20, 3 << 20])

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection
 
-from dataplane.metadata.personaldb.head_rows import Place
 from dataplane.personaldb.heads import Heads
+from dataplane.personaldb.postgres.head_rows import Place
 
 
 async def test_a_watch_that_starts_during_a_query_is_not_told_that_its_group_is_gone() -> None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.access.policy.catalogue import CONDITION_KEYS, EXISTING_TAG, PRINCIPAL_TAG, REQUEST_TAG
+from dataplane.access.policy.catalog import CONDITION_KEYS, EXISTING_TAG, PRINCIPAL_TAG, REQUEST_TAG
 from dataplane.access.policy.patterns import Doubt
-from dataplane.contracts import Principal
+from dataplane.contracts.values import Principal
 from s3gateway.authorization.condition_values import ConditionValues, Known
 from s3gateway.http.client_address import Origin
 from s3gateway.http.request import S3Request

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from dataplane.access.token_scopes import confined
-from dataplane.contracts import DocumentKind, Grant, ObjectAttributes
+from dataplane.contracts.values import DocumentKind, Grant, ObjectAttributes
 from dataplane.errors import (
     AccessDenied,
     InvalidBucketName,
@@ -20,7 +20,7 @@ from dataplane.errors import (
     WrongRegion,
 )
 from dataplane.native.authorizer import Caller, Wanted
-from dataplane.objects.whole_body import WholeBody
+from dataplane.objects.bytes_body import WholeBody
 from s3gateway.app import S3Gateway
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory

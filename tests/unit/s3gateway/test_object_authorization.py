@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import pytest
 
-from dataplane.contracts import BucketRecord, ObjectVersion
+from dataplane.contracts.values import BucketRecord, ObjectVersion
 from s3gateway.app import S3Gateway
 from s3gateway.authorization.stages import Authorization
 from s3gateway.http.errors import S3Error
@@ -22,7 +22,7 @@ from s3gateway.operations.call import Call
 from s3gateway.pipeline import Handler, load_handlers
 from s3gateway.routing.spec import Scope, Support
 from s3gateway.routing.table import OPERATIONS
-from s3gateway.select.link import FrameKind
+from s3gateway.select.channel import FrameKind
 from s3gateway.services import Services
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory

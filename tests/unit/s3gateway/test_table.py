@@ -8,9 +8,9 @@ import botocore.session
 import pytest
 
 from dataplane.access.actions import ACTIONS
-from dataplane.access.policy.catalogue import ACTIONS as ACTIONS_OF_POLICIES
-from dataplane.access.policy.catalogue import Target
-from dataplane.contracts import ChecksumAlgorithm
+from dataplane.access.policy.catalog import ACTIONS as ACTIONS_OF_POLICIES
+from dataplane.access.policy.catalog import Target
+from dataplane.contracts.values import ChecksumAlgorithm
 from s3gateway.authorization.policy_actions import asked_actions, named_actions, of_version
 from s3gateway.http.request import S3Request
 from s3gateway.pipeline import load_handlers

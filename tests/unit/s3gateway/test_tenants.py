@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 import pytest
 
+from dataplane.contracts.tenant_limits import MOST_BURST_SECONDS, Rates
 from dataplane.errors import Overloaded
-from dataplane.tenant_limits import MOST_BURST_SECONDS, Rates
 from s3gateway.admission.tenant_share import Tenants, Traffic
 
 PLACES = 1024

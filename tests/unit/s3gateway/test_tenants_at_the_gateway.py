@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from dataplane.tenant_limits import Rates
+from dataplane.contracts.tenant_limits import Rates
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from tests.support.gateway import Fixture

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 from anvil.client import protocol as pb
-from anvil.client.connection.access import Access
+from anvil.client.connection.config import Access
 from anvil.client.errors import AnvilError
 
 

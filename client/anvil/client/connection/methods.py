@@ -9,7 +9,7 @@ from typing import Final, Generic, TypeVar
 from google.protobuf.message import Message
 
 from anvil.client import protocol as pb
-from anvil.client.connection.pieces import read_piece
+from anvil.client.connection.download_chunks import read_piece
 
 Q = TypeVar("Q", bound=Message)
 R = TypeVar("R")

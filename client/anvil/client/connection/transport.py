@@ -18,9 +18,9 @@ import grpc.aio
 from google.protobuf.message import Message
 
 from anvil.client import protocol as pb
-from anvil.client.connection.access import Access
 from anvil.client.connection.bearer import Bearer, Metadata
 from anvil.client.connection.channels import Channels
+from anvil.client.connection.config import Access
 from anvil.client.connection.first_status import FirstStatus
 from anvil.client.connection.methods import GET_ACCESS_TOKEN, Method
 from anvil.client.errors import AnvilError, TimedOut, error_of_status

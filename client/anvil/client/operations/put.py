@@ -12,7 +12,7 @@ from anvil.client.errors import AnvilError
 from anvil.client.operations.bodies import AsyncContent, Body, Progress, opened
 from anvil.client.operations.checkpoint import Checkpoint
 from anvil.client.operations.conversions import written
-from anvil.client.operations.parts import comes_in_parts, put_in_parts
+from anvil.client.operations.multipart import comes_in_parts, put_in_parts
 from anvil.client.operations.session import Attempts, Session
 from anvil.client.values import Written
 

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
 
 from anvil.client import protocol as pb
+from anvil.client.connection.download_chunks import Piece
 from anvil.client.connection.methods import GET_OBJECT
-from anvil.client.connection.pieces import Piece
 from anvil.client.connection.transport import Download
 from anvil.client.errors import AnvilError, DataLoss
 from anvil.client.operations.bodies import Progress

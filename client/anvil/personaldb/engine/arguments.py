@@ -13,7 +13,7 @@ from anvil.personaldb.engine.http_group import HttpGroup
 from anvil.personaldb.engine.restore import Moment
 from anvil.s3.connection import Connection
 from anvil.s3.endpoints import endpoint_of_environment, read_aliases
-from anvil.s3.failures import UsageMistaken
+from anvil.s3.errors import UsageMistaken
 
 
 def existing_file(path: Path) -> Path:

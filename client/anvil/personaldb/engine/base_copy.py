@@ -18,9 +18,10 @@ import apsw
 
 from anvil.personaldb.engine.conflicts import Conflict, add_conflicts, read_conflict
 from anvil.personaldb.engine.errors import SyncError
-from anvil.personaldb.engine.misfits import complete_new_file
+from anvil.personaldb.engine.merging.constraints import complete_new_file
+from anvil.personaldb.engine.merging.resurrected_rows import Place, changed_in
 from anvil.personaldb.engine.remote import Head, Received
-from anvil.personaldb.engine.resurrected_rows import Place, changed_in
+from anvil.personaldb.format.changesets import Tables, apply_agreed, in_transaction, opened
 from anvil.personaldb.format.conversion import apply_or_skip
 from anvil.personaldb.format.entries import GENESIS, Kind, read_statement, sha256
 from anvil.personaldb.format.migration import read_migration
@@ -33,7 +34,6 @@ from anvil.personaldb.format.schema import (
     write_snapshot_schema,
 )
 from anvil.personaldb.format.sequences import raise_sequences, read_sequences
-from anvil.personaldb.format.tables import Tables, apply_agreed, in_transaction, opened
 from anvil.personaldb.format.values import name_of
 
 FORMAT: Final = 1

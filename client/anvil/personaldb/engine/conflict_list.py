@@ -18,7 +18,7 @@ import apsw
 from anvil.personaldb.engine.base_copy import BaseCopy, beside
 from anvil.personaldb.engine.conflicts import Conflict, read_conflict, write_conflict
 from anvil.personaldb.engine.errors import SyncError
-from anvil.personaldb.format.tables import in_transaction, opened
+from anvil.personaldb.format.changesets import in_transaction, opened
 
 _CLEARED: Final = '{"cleared": true, '
 """The prefix of the JSON document of a cleared conflict."""

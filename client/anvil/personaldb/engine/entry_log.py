@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.format.changesets import changes_in
 from anvil.personaldb.format.entries import Kind, read_statement
-from anvil.personaldb.format.tables import changes_in
 
 
 def read_log(path: Path, limit: int) -> Iterator[dict[str, Any]]:

@@ -21,7 +21,7 @@ from anvil.personaldb.format.entries import (
     sha256,
 )
 from anvil.s3.connection import Connection, Reply
-from anvil.s3.failures import CommandFailed, Refused, RefusedAlways
+from anvil.s3.errors import CommandFailed, Refused, RefusedAlways
 
 _MOVED: Final = "PreconditionFailed"
 _EXISTS: Final = "OperationAborted"

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 
 import apsw
 
+from anvil.personaldb.format.changesets import Range, scratch
 from anvil.personaldb.format.schema import Table
-from anvil.personaldb.format.tables import Range, scratch
 from anvil.personaldb.format.values import Row, name_of
 
 

@@ -19,10 +19,10 @@ import apsw
 from anvil.personaldb.engine.base_copy import BaseCopy
 from anvil.personaldb.engine.keyed_changes import difference_by_keys
 from anvil.personaldb.engine.pages import Image, joined, read, written
+from anvil.personaldb.format.changesets import BUSY_MILLISECONDS, Range, Tables, changes_in, difference
+from anvil.personaldb.format.changesets import joined as joined_changes
 from anvil.personaldb.format.entries import Kind, read_statement
 from anvil.personaldb.format.schema import NotShareable, Schema, read_schema
-from anvil.personaldb.format.tables import BUSY_MILLISECONDS, Range, Tables, changes_in, difference
-from anvil.personaldb.format.tables import joined as joined_changes
 from anvil.personaldb.format.values import RawText, Row, name_of
 
 _CHECKPOINT_MILLISECONDS: Final = 200

@@ -13,18 +13,18 @@ import apsw
 from anvil.personaldb.engine.base_copy import BaseCopy, copy_rows
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.errors import SyncError
-from anvil.personaldb.engine.evidence import AttachedFile, infer_fills
 from anvil.personaldb.engine.local_changes import require_keys
-from anvil.personaldb.engine.migration_plan import ORIGIN
-from anvil.personaldb.engine.renames import Hints, infer_lineage
-from anvil.personaldb.engine.resurrected_rows import flagged, renamed_places
+from anvil.personaldb.engine.merging.resurrected_rows import flagged, renamed_places
+from anvil.personaldb.engine.schema_changes.migration_plan import ORIGIN
+from anvil.personaldb.engine.schema_changes.renames import Hints, infer_lineage
+from anvil.personaldb.engine.schema_changes.table_comparison import AttachedFile, infer_fills
+from anvil.personaldb.format.changesets import attach, compare_with, difference, opened
 from anvil.personaldb.format.conversion import begin_migration, finish_migration, make_derived
 from anvil.personaldb.format.errors import NotShareable
 from anvil.personaldb.format.layout import layout_of
 from anvil.personaldb.format.lineage import added_volatile_columns, by_name
 from anvil.personaldb.format.migration import Migration
 from anvil.personaldb.format.schema import Schema, read_schema, tables_of
-from anvil.personaldb.format.tables import attach, compare_with, difference, opened
 
 
 def prepare_migration(path: Path, agreed: BaseCopy, declarations: Declarations, max_change_bytes: int) -> Migration:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from anvil.personaldb.format.tables import Range
+from anvil.personaldb.format.changesets import Range
 
 LOWEST: Final = -(1 << 63)
 HIGHEST: Final = (1 << 63) - 1

@@ -22,20 +22,20 @@ from anvil.personaldb.engine.conflict_list import read_merge_marker
 from anvil.personaldb.engine.conflicts import Conflict, Policy, write_conflict
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.errors import SyncError
-from anvil.personaldb.engine.evidence import AttachedFile
-from anvil.personaldb.engine.frameworks import RECORD_TABLES, recorded
-from anvil.personaldb.engine.merge import merge
-from anvil.personaldb.engine.merge_context import MergeContext, MergeHistory
-from anvil.personaldb.engine.migration_plan import Plan
+from anvil.personaldb.engine.merging.merge import merge
+from anvil.personaldb.engine.merging.merge_context import MergeContext, MergeHistory
+from anvil.personaldb.engine.merging.resurrected_rows import inserted_in, renamed_places, returned_in
 from anvil.personaldb.engine.rebase import rebasing
 from anvil.personaldb.engine.remote import Received
-from anvil.personaldb.engine.resurrected_rows import inserted_in, renamed_places, returned_in
+from anvil.personaldb.engine.schema_changes.frameworks import RECORD_TABLES, recorded
+from anvil.personaldb.engine.schema_changes.migration_plan import Plan
+from anvil.personaldb.engine.schema_changes.table_comparison import AttachedFile
+from anvil.personaldb.format.changesets import in_transaction, joined, opened
 from anvil.personaldb.format.entries import Kind, read_statement
 from anvil.personaldb.format.layout import layout_of
 from anvil.personaldb.format.migration import Migration, read_migration
 from anvil.personaldb.format.schema import Schema, read_schema, tables_of
 from anvil.personaldb.format.sequences import raise_sequences, read_sequences
-from anvil.personaldb.format.tables import in_transaction, joined, opened
 
 _BATCH_BYTES: Final = 64 << 20
 

@@ -17,18 +17,19 @@ from pathlib import Path
 
 import apsw
 
-from anvil.personaldb.engine.alignment import align, keep_newer_revision
 from anvil.personaldb.engine.base_copy import BaseCopy
 from anvil.personaldb.engine.conflicts import Conflict
 from anvil.personaldb.engine.declarations import Declarations
-from anvil.personaldb.engine.dropped_values import dropped_changes
-from anvil.personaldb.engine.evidence import AttachedFile, infer_fills
-from anvil.personaldb.engine.frameworks import ALEMBIC, DJANGO, has_records
-from anvil.personaldb.engine.migration_plan import MINE, ORIGIN, THEIRS, Plan, Step, make_plan
-from anvil.personaldb.engine.misfits import enforce, fill_required_columns
+from anvil.personaldb.engine.merging.constraints import enforce, fill_required_columns
+from anvil.personaldb.engine.merging.resurrected_rows import Place, inserted_in, renamed_places, returned_in
 from anvil.personaldb.engine.remote import Received
-from anvil.personaldb.engine.resurrected_rows import Place, inserted_in, renamed_places, returned_in
-from anvil.personaldb.engine.schema_comparison import is_equivalent
+from anvil.personaldb.engine.schema_changes.alignment import align, keep_newer_revision
+from anvil.personaldb.engine.schema_changes.dropped_values import dropped_changes
+from anvil.personaldb.engine.schema_changes.frameworks import ALEMBIC, DJANGO, has_records
+from anvil.personaldb.engine.schema_changes.migration_plan import MINE, ORIGIN, THEIRS, Plan, Step, make_plan
+from anvil.personaldb.engine.schema_changes.schema_comparison import is_equivalent
+from anvil.personaldb.engine.schema_changes.table_comparison import AttachedFile, infer_fills
+from anvil.personaldb.format.changesets import attach, compare_with, difference, opened
 from anvil.personaldb.format.conversion import (
     changed_tables,
     drop_derived,
@@ -43,7 +44,6 @@ from anvil.personaldb.format.layout import TableLayout, layout_of, same_key
 from anvil.personaldb.format.lineage import Name, renamed, with_same_keys
 from anvil.personaldb.format.migration import Fill, read_migration
 from anvil.personaldb.format.schema import Schema, make_schema, read_schema, tables_of
-from anvil.personaldb.format.tables import attach, compare_with, difference, opened
 from anvil.personaldb.format.values import name_of
 
 Merge = Callable[[bytes, Plan, Schema], list[Conflict]]

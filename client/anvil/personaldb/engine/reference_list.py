@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from anvil.personaldb.engine.base_copy import BaseCopy, beside
-from anvil.personaldb.engine.implicit_references import unexplained_columns
-from anvil.personaldb.engine.row_references import Basis, find_references, referring_columns
+from anvil.personaldb.engine.merging.implicit_references import unexplained_columns
+from anvil.personaldb.engine.merging.row_references import Basis, find_references, referring_columns
 
 
 def list_references(path: Path) -> list[dict[str, Any]]:

@@ -17,11 +17,12 @@ from anvil.personaldb.engine.base_copy import BaseCopy, make_file
 from anvil.personaldb.engine.conflicts import add_conflicts
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.errors import SyncError
-from anvil.personaldb.engine.frameworks import RECORD_TABLES
-from anvil.personaldb.engine.misfits import fill_required_columns
+from anvil.personaldb.engine.merging.constraints import fill_required_columns
 from anvil.personaldb.engine.pull import open_live
 from anvil.personaldb.engine.remote import Group, Received
 from anvil.personaldb.engine.replay import Replay
+from anvil.personaldb.engine.schema_changes.frameworks import RECORD_TABLES
+from anvil.personaldb.format.changesets import apply_agreed, attach, difference, in_transaction, opened
 from anvil.personaldb.format.conversion import enforce_constraints, lineage_of, make_derived, relax_tables
 from anvil.personaldb.format.entries import BadEntry, Kind, Statement, read_statement
 from anvil.personaldb.format.errors import NotShareable
@@ -29,7 +30,6 @@ from anvil.personaldb.format.layout import layout_of, same_key
 from anvil.personaldb.format.lineage import Name, renamed, with_same_keys
 from anvil.personaldb.format.migration import Fill, read_migration
 from anvil.personaldb.format.schema import Schema, make_schema, read_schema, tables_of
-from anvil.personaldb.format.tables import apply_agreed, attach, difference, in_transaction, opened
 from anvil.personaldb.format.values import name_of
 
 Moment = int | datetime

@@ -29,12 +29,13 @@ from anvil.personaldb.engine.deletion_guard import check_age, check_changes, che
 from anvil.personaldb.engine.entry_checks import check_following
 from anvil.personaldb.engine.errors import AccessError, ConfirmationNeededError, DeclarationNeededError, SyncError
 from anvil.personaldb.engine.local_changes import find_changes
+from anvil.personaldb.engine.merging.resurrected_rows import flagged
 from anvil.personaldb.engine.outgoing_migration import prepare_migration
 from anvil.personaldb.engine.pull import open_live, take
 from anvil.personaldb.engine.remote import Group, Head, Received
 from anvil.personaldb.engine.repair import Repair, find_skipped_schema, repair_payloads
 from anvil.personaldb.engine.restore import Moment, bring_back, write_former
-from anvil.personaldb.engine.resurrected_rows import flagged
+from anvil.personaldb.format.changesets import parts, tagged
 from anvil.personaldb.format.entries import (
     GENESIS,
     MAX_PAYLOAD_BYTES,
@@ -45,7 +46,6 @@ from anvil.personaldb.format.entries import (
 )
 from anvil.personaldb.format.schema import NotShareable, read_document, read_schema, tables_of
 from anvil.personaldb.format.sequences import read_sequences
-from anvil.personaldb.format.tables import parts, tagged
 
 _ATTEMPTS: Final = 100
 """The maximum number of attempts to submit changes while other devices keep appending first."""

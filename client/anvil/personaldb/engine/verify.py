@@ -17,9 +17,9 @@ import apsw
 from anvil.personaldb.engine.base_copy import DAMAGE, BaseCopy, beside
 from anvil.personaldb.engine.pull import open_live
 from anvil.personaldb.engine.replay import Replay
+from anvil.personaldb.format.changesets import compare_with, difference
 from anvil.personaldb.format.entries import BadEntry, key_name
 from anvil.personaldb.format.schema import NotShareable, Table, read_schema
-from anvil.personaldb.format.tables import compare_with, difference
 from anvil.personaldb.format.values import row_with_key
 
 _NAMED: Final = 10

@@ -7,13 +7,13 @@ from dataclasses import replace
 
 import apsw
 
+from anvil.personaldb.format.changesets import ROW_ERRORS, apply_agreed
 from anvil.personaldb.format.errors import NotShareable
 from anvil.personaldb.format.full_text import detach_full_text
 from anvil.personaldb.format.layout import Layout, MisnamedTableError, layout_of
 from anvil.personaldb.format.lineage import Lineage, Name, by_name, new_names
 from anvil.personaldb.format.migration import Fill, Migration
 from anvil.personaldb.format.schema import OWN_PREFIX, Schema, make_schema, read_schema, set_numbers, tables_of
-from anvil.personaldb.format.tables import ROW_ERRORS, apply_agreed
 from anvil.personaldb.format.values import name_of
 
 CopyRows = Callable[[str, str], None]

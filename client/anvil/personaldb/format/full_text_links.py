@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import apsw
 
+from anvil.personaldb.format.changesets import Reference, Tables
 from anvil.personaldb.format.full_text import virtual_tables
-from anvil.personaldb.format.tables import Reference, Tables
 from anvil.personaldb.format.values import name_of
 from anvil.personaldb.format.virtual_tables import ROWID_NAMES, CopiedColumn, VirtualTable, copied_columns
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import apsw
 
+from anvil.personaldb.format.changesets import apply_agreed
 from anvil.personaldb.format.conversion import apply_or_skip
 from anvil.personaldb.format.entries import READER, Kind
 from anvil.personaldb.format.full_text_projection import ordinary_tables, with_full_text
@@ -24,7 +25,6 @@ from anvil.personaldb.format.schema import (
     read_snapshot_schema,
     tables_of,
 )
-from anvil.personaldb.format.tables import apply_agreed
 from anvil.personaldb.format.values import name_of
 
 _RENAMED: Final = "_anvil_renamed"

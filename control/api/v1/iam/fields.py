@@ -8,7 +8,7 @@ from typing import Any
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
-from control.services.iam import scope
+from control.services.iam import entities
 
 _OBJECT = {"type": "object", "additionalProperties": {}}
 
@@ -40,7 +40,7 @@ class PolicyName(serializers.CharField):
     """The name of a managed policy: `TENANT/NAME`, or `aws/NAME` for an AWS managed policy."""
 
     def to_representation(self, value: Any) -> str:
-        return scope.label(value)
+        return entities.label(value)
 
 
 class TagsField(serializers.DictField):

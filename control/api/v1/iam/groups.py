@@ -10,9 +10,9 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from control.api.changes import origin_of
-from control.api.named import number_or_name
-from control.api.strict import StrictFields
+from control.api.audit_origin import origin_of
+from control.api.name_lookup import number_or_name
+from control.api.strict_fields import StrictFields
 from control.api.v1.iam.owners import (
     COMMON_FIELDS,
     FILTERS,
@@ -24,7 +24,7 @@ from control.api.v1.iam.owners import (
     given_in,
 )
 from control.models import App, IamGroup
-from control.services.iam import groups, scope, users
+from control.services.iam import entities, groups, users
 from dataplane.access.policy.principals import ROOT_APP
 
 
@@ -88,4 +88,4 @@ class IamGroupViewSet(OwnerViewSet):
 def _user_of(group: IamGroup, request: Request) -> App:
     """Return the user that the request names in the group's tenant. Raises `NoSuchResource` if there is none."""
     name = given_in(MemberSerializer, request)["user"]
-    return scope.named(group.tenant.apps.exclude(name=ROOT_APP), "user", name)
+    return entities.named(group.tenant.apps.exclude(name=ROOT_APP), "user", name)

@@ -10,12 +10,12 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from control.api.changes import origin_of
-from control.api.named import NamedLookup
-from control.api.strict import StrictFields
+from control.api.audit_origin import origin_of
+from control.api.name_lookup import NamedLookup
+from control.api.strict_fields import StrictFields
 from control.api.v1.iam.fields import DocumentField, InlinePolicies, PolicyName, TagsField
 from control.models import App, IamPolicy, IamRole, Tenant
-from control.services.iam import managed, owned, scope
+from control.services.iam import entities, identity_policies, managed_policies
 from control.services.origin import Origin
 
 TENANT: Any = serializers.SlugRelatedField[Tenant](slug_field="name", read_only=True)
@@ -27,7 +27,7 @@ FILTERS: Final[dict[str, list[str]]] = {"tenant__name": ["exact"], "name": ["exa
 
 class OwnerSerializer(StrictFields, serializers.ModelSerializer[Any]):
     tenant: Any = serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all())
-    path = serializers.CharField(default="/", max_length=scope.MAX_PATH, help_text="Part of the ARN.")
+    path = serializers.CharField(default="/", max_length=entities.MAX_PATH, help_text="Part of the ARN.")
     policies = serializers.ListField(child=PolicyName(), source="policies.all", read_only=True)
     inline_policies = InlinePolicies(read_only=True)
 
@@ -49,7 +49,7 @@ class PolicyNameSerializer(StrictFields, serializers.Serializer[Any]):
 
 
 class InlinePolicyNameSerializer(StrictFields, serializers.Serializer[Any]):
-    name = serializers.CharField(max_length=owned.MAX_NAME)
+    name = serializers.CharField(max_length=identity_policies.MAX_NAME)
 
 
 class InlinePolicySerializer(InlinePolicyNameSerializer):
@@ -68,8 +68,8 @@ class OwnerViewSet(NamedLookup, viewsets.ModelViewSet[Any]):
     def attach_policy(self, request: Request, pk: str | None = None) -> Response:
         """Attach a managed policy."""
         row = self.get_object()
-        policy = managed.called(row.tenant, given_in(PolicyNameSerializer, request)["policy"])
-        owned.attach(row, policy, origin=origin_of(request))
+        policy = managed_policies.called(row.tenant, given_in(PolicyNameSerializer, request)["policy"])
+        identity_policies.attach(row, policy, origin=origin_of(request))
         return self._as_it_is(row)
 
     @extend_schema(request=PolicyNameSerializer)
@@ -77,8 +77,8 @@ class OwnerViewSet(NamedLookup, viewsets.ModelViewSet[Any]):
     def detach_policy(self, request: Request, pk: str | None = None) -> Response:
         """Detach a managed policy."""
         row = self.get_object()
-        policy = managed.called(row.tenant, given_in(PolicyNameSerializer, request)["policy"])
-        owned.detach(row, policy, origin=origin_of(request))
+        policy = managed_policies.called(row.tenant, given_in(PolicyNameSerializer, request)["policy"])
+        identity_policies.detach(row, policy, origin=origin_of(request))
         return self._as_it_is(row)
 
     @extend_schema(request=InlinePolicySerializer)
@@ -86,7 +86,7 @@ class OwnerViewSet(NamedLookup, viewsets.ModelViewSet[Any]):
     def put_inline_policy(self, request: Request, pk: str | None = None) -> Response:
         """Add an inline policy, or replace the one with the same name."""
         row, given = self.get_object(), given_in(InlinePolicySerializer, request)
-        owned.put_inline(row, given["name"], given["document"], origin=origin_of(request))
+        identity_policies.put_inline(row, given["name"], given["document"], origin=origin_of(request))
         return self._as_it_is(row)
 
     @extend_schema(request=InlinePolicyNameSerializer)
@@ -94,7 +94,7 @@ class OwnerViewSet(NamedLookup, viewsets.ModelViewSet[Any]):
     def delete_inline_policy(self, request: Request, pk: str | None = None) -> Response:
         """Delete an inline policy."""
         row, given = self.get_object(), given_in(InlinePolicyNameSerializer, request)
-        owned.delete_inline(row, given["name"], origin=origin_of(request))
+        identity_policies.delete_inline(row, given["name"], origin=origin_of(request))
         return self._as_it_is(row)
 
     def _as_it_is(self, row: Any) -> Response:
@@ -104,12 +104,12 @@ class OwnerViewSet(NamedLookup, viewsets.ModelViewSet[Any]):
 
 def boundary_of(given: dict[str, Any], tenant: Tenant) -> IamPolicy | None:
     """Return the permissions boundary that the request names, if any. Raises `NoSuchResource` if it is unknown."""
-    return managed.called(tenant, given["boundary"]) if given.get("boundary") else None
+    return managed_policies.called(tenant, given["boundary"]) if given.get("boundary") else None
 
 
 def change_boundary(row: App | IamRole, given: dict[str, Any], origin: Origin) -> None:
     if "boundary" in given and (boundary := boundary_of(given, row.tenant)) != row.boundary:
-        owned.set_boundary(row, boundary, origin=origin)
+        identity_policies.set_boundary(row, boundary, origin=origin)
 
 
 def changed(row: Any, given: dict[str, Any], *fields: str) -> dict[str, Any]:

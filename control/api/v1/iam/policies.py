@@ -15,13 +15,13 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from control.api.changes import origin_of
-from control.api.named import NamedLookup, number_or_name
-from control.api.strict import StrictFields
+from control.api.audit_origin import origin_of
+from control.api.name_lookup import NamedLookup, number_or_name
+from control.api.strict_fields import StrictFields
 from control.api.v1.iam.fields import DocumentField, TagsField
 from control.api.v1.iam.owners import changed, given_in
 from control.models import IamPolicy, IamPolicyVersion, Tenant
-from control.services.iam import managed, scope
+from control.services.iam import entities, managed_policies
 from control.services.iam.aws_policies import AWS_POLICIES
 
 _IN_FORCE: Final = Case(
@@ -37,13 +37,13 @@ class OwningTenant(serializers.SlugRelatedField[Tenant]):
     """The name of the tenant that owns a policy, or `aws` for an AWS managed policy."""
 
     def get_attribute(self, instance: Any) -> Any:
-        return super().get_attribute(instance) or Tenant(name=managed.AWS)
+        return super().get_attribute(instance) or Tenant(name=managed_policies.AWS)
 
 
 class IamPolicySerializer(StrictFields, serializers.ModelSerializer[IamPolicy]):
     tenant: Any = OwningTenant(slug_field="name", queryset=Tenant.objects.all())
-    name = serializers.CharField(max_length=managed.MAX_NAME)
-    path = serializers.CharField(default="/", max_length=scope.MAX_PATH, help_text="Part of the ARN.")
+    name = serializers.CharField(max_length=managed_policies.MAX_NAME)
+    path = serializers.CharField(default="/", max_length=entities.MAX_PATH, help_text="Part of the ARN.")
     description = serializers.CharField(default="", allow_blank=True, max_length=1000)
     document = DocumentField()
     version = serializers.IntegerField(source="default_version", read_only=True, help_text="The one in force.")
@@ -96,7 +96,7 @@ class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
     """
 
     queryset = IamPolicy.objects.select_related("tenant").annotate(
-        document=_IN_FORCE, tenant_name=Coalesce("tenant__name", Value(managed.AWS))
+        document=_IN_FORCE, tenant_name=Coalesce("tenant__name", Value(managed_policies.AWS))
     )
     serializer_class = IamPolicySerializer
     lookup_value_regex = number_or_name("versions", "delete-version")
@@ -106,13 +106,13 @@ class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
     def get_queryset(self) -> QuerySet[IamPolicy]:
         if self.action == "list":
             for name in AWS_POLICIES:
-                managed.of_aws(name)
+                managed_policies.of_aws(name)
         return super().get_queryset()
 
     def get_object(self) -> IamPolicy:
         tenant, _, name = str(self.kwargs["pk"]).partition("/")
-        if tenant == managed.AWS and name in AWS_POLICIES:
-            return self._as_it_is(managed.of_aws(name))
+        if tenant == managed_policies.AWS and name in AWS_POLICIES:
+            return self._as_it_is(managed_policies.of_aws(name))
         found: IamPolicy = super().get_object()
         return found
 
@@ -121,7 +121,7 @@ class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
 
     def perform_create(self, serializer: serializers.BaseSerializer[IamPolicy]) -> None:
         given = serializer.validated_data
-        made = managed.create(
+        made = managed_policies.create(
             given["tenant"].pk,
             given["name"],
             given["document"],
@@ -138,15 +138,15 @@ class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
         assert policy is not None
         present = json.loads(policy.document)  # type: ignore[attr-defined]
         if "document" in given and json.loads(given["document"]) != present:
-            managed.add_version(policy, given["document"], as_default=True, origin=origin)
+            managed_policies.add_version(policy, given["document"], as_default=True, origin=origin)
         elif changed(policy, given, "default_version"):
-            managed.set_default(policy, given["default_version"], origin=origin)
+            managed_policies.set_default(policy, given["default_version"], origin=origin)
         if changed(policy, given, "tags"):
-            managed.set_tags(policy, given["tags"], origin=origin)
+            managed_policies.set_tags(policy, given["tags"], origin=origin)
         serializer.instance = self._as_it_is(policy)
 
     def perform_destroy(self, instance: IamPolicy) -> None:
-        managed.delete(instance, origin=origin_of(self.request))
+        managed_policies.delete(instance, origin=origin_of(self.request))
 
     @extend_schema(responses=IamPolicyVersionSerializer(many=True), filters=False)
     @action(detail=True, pagination_class=None)
@@ -154,7 +154,7 @@ class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
         """List the versions of a managed policy."""
         policy = self.get_object()
         if policy.tenant is None:
-            rows = [IamPolicyVersion(number=1, text=managed.text_of(policy), created_at=policy.created_at)]
+            rows = [IamPolicyVersion(number=1, text=managed_policies.text_of(policy), created_at=policy.created_at)]
         else:
             rows = list(policy.versions.order_by("-number"))
         return Response(IamPolicyVersionSerializer(rows, many=True).data)
@@ -164,7 +164,7 @@ class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
     def delete_version(self, request: Request, pk: str | None = None) -> Response:
         """Delete a policy version other than the default one."""
         number = given_in(VersionNumberSerializer, request)["version"]
-        managed.delete_version(self.get_object(), number, origin=origin_of(request))
+        managed_policies.delete_version(self.get_object(), number, origin=origin_of(request))
         return Response(status=204)
 
     def _as_it_is(self, policy: IamPolicy) -> IamPolicy:

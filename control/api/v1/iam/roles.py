@@ -7,8 +7,8 @@ from typing import Any
 from django.db import transaction
 from rest_framework import serializers
 
-from control.api.changes import origin_of
-from control.api.named import number_or_name
+from control.api.audit_origin import origin_of
+from control.api.name_lookup import number_or_name
 from control.api.v1.iam.fields import DocumentField
 from control.api.v1.iam.owners import (
     COMMON_FIELDS,

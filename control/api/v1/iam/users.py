@@ -11,8 +11,8 @@ from rest_framework.decorators import action
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from control.api.changes import origin_of
-from control.api.named import number_or_name
+from control.api.audit_origin import origin_of
+from control.api.name_lookup import number_or_name
 from control.api.v1.apps import IssuedCredentialSerializer, shown_once
 from control.api.v1.iam.owners import (
     COMMON_FIELDS,

@@ -14,18 +14,18 @@ from django.core.management import call_command
 from django.test.utils import CaptureQueriesContext
 
 from control.deployment import RegionalSide
-from control.directory import load_bucket
+from control.directory.lookups import load_bucket
 from control.models import App, Bucket, Region, Tenant
 from control.relations import checks, relationships, schemas
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import buckets
 from control.services.origin import Origin
-from dataplane.authz.bucket_schema import things_of
-from dataplane.authz.questions import Change, Filter, Question, Update
-from dataplane.authz.relationship import Subject, Thing, parse_relationship
-from dataplane.authz.tree import Leaf, Tree
-from dataplane.contracts import DocumentKind
+from dataplane.contracts.values import DocumentKind
 from dataplane.errors import OverLimit
+from dataplane.relations.api_types import Change, Filter, Question, Update
+from dataplane.relations.bucket_schema import things_of
+from dataplane.relations.relationship import Subject, Thing, parse_relationship
+from dataplane.relations.tree import Leaf, Tree
 
 OTHERS = "definition user {} definition folder { relation reader: user permission view = reader }"
 """A schema that speaks of other folders."""

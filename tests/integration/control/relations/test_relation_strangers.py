@@ -19,9 +19,9 @@ from control.models import Tenant
 from control.relations.adapter import DjangoRelations
 from control.services.accounts import tenants
 from control.services.origin import Origin
-from dataplane.clock import SYSTEM_CLOCK
 from dataplane.native.interceptors import native_interceptors
 from dataplane.native.services import native_services
+from dataplane.runtime.clock import SYSTEM_CLOCK
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.relation_requests import RELATION_METHODS, relation_request_of
 

@@ -23,20 +23,20 @@ from authzed.api.v1 import (
 )
 from django.db import connection
 
-from anvil_site.node.relation_writers import relation_writers_job
+from anvil_site.node.features.relations import relation_writers_job
 from control.models import RelationChange, Tenant
 from control.relations.adapter import DjangoRelations
 from control.services.accounts import tenants
 from control.services.origin import Origin
-from dataplane import metrics
-from dataplane.authz.relationship import parse_relationship
-from dataplane.clock import SYSTEM_CLOCK
+from dataplane.native.authentication import Callers
 from dataplane.native.authz_messages import relationship_message
-from dataplane.native.callers import Callers
 from dataplane.native.interceptors import native_interceptors
 from dataplane.native.servicers.permissions import PAGE, PermissionsServicer
 from dataplane.native.servicers.relation_watch import RelationWatchServicer
 from dataplane.native.servicers.schema import SchemaServicer
+from dataplane.relations.relationship import parse_relationship
+from dataplane.runtime.clock import SYSTEM_CLOCK
+from dataplane.telemetry import metrics
 from tests.support.doubles.memory_directory import MemoryDirectory
 
 SCHEMA = """
@@ -260,7 +260,7 @@ async def test_old_changes_are_dropped_by_the_next(serve: Callable[..., Any], mo
         await client.write_schema(SCHEMA)
         for person in ("ann", "bob"):
             await client.write(f"+folder:a#reader@user:{person}")
-        monkeypatch.setattr("control.relations.change_rows.KEPT", timedelta(days=-1))
+        monkeypatch.setattr("control.relations.change_log.KEPT", timedelta(days=-1))
         await client.write("-folder:a#reader@user:ann")
         assert await asyncio.to_thread(count_changes) == 1
 

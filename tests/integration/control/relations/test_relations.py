@@ -15,8 +15,8 @@ from django.db import connection
 from control.models import AuditEntry, Tenant
 from control.relations import checks, relation_rows, relationships, schemas
 from control.services.origin import Origin
-from dataplane.authz.evaluate import Answer, Check, Facts
-from dataplane.authz.questions import (
+from dataplane.errors import InvalidArgument, OverLimit, PreconditionFailed, RelationshipExists
+from dataplane.relations.api_types import (
     MAX_UPDATES,
     Change,
     Condition,
@@ -26,9 +26,9 @@ from dataplane.authz.questions import (
     SchemaInUse,
     Update,
 )
-from dataplane.authz.relationship import Relationship, Subject, Thing, parse_relationship
-from dataplane.authz.schema_text import parse_schema
-from dataplane.errors import InvalidArgument, OverLimit, PreconditionFailed, RelationshipExists
+from dataplane.relations.evaluate import Answer, Check, Facts
+from dataplane.relations.relationship import Relationship, Subject, Thing, parse_relationship
+from dataplane.relations.schema_parser import parse_schema
 
 SCHEMA = """
 use expiration

@@ -19,13 +19,13 @@ from control.management.commands import nodes_drain
 from control.models import AuditEntry, Node, Region, Store
 from control.services import cluster_status
 from control.services.origin import Origin
-from control.services.repair import healing_pause, healing_tally
 from control.services.repair import redundancy as redundancy_service
-from control.services.repair.healing_tally import Tally
+from control.services.repair import repair_pause, repair_totals
 from control.services.repair.redundancy import Redundancy
-from control.services.topology import held_shards, node_life, stateful_sets, stores
+from control.services.repair.repair_totals import Tally
+from control.services.topology import node_lifecycle, shard_counts, stateful_sets, stores
 from control.services.topology.nodes import register_node, register_store
-from dataplane.contracts import Profile
+from dataplane.contracts.values import Profile
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.stripes import Stripes
 from dataplane.errors import InvalidArgument, NodeNotEmpty, NodeRemoved, NoSuchResource
@@ -95,19 +95,19 @@ def write_blob(*numbers: int, size: int = 3 << 20) -> int:
 def test_a_node_is_drained_then_removed_then_refused_then_taken_back(make_nodes: MakeNodes, origin: Origin) -> None:
     node = make_nodes(5)[0]
     with pytest.raises(NodeNotEmpty, match="Drain it first: anvil admin nodes drain --node node-1"):
-        node_life.remove(node, origin=origin)
-    drained = node_life.drain(node, origin=origin)
+        node_lifecycle.remove(node, origin=origin)
+    drained = node_lifecycle.drain(node, origin=origin)
     assert (drained.state, states(node)) == ("draining", ["leaving", "leaving"])
     shard_bytes = write_blob(1, 3, 5) + write_blob(2, 3, 5)
     with pytest.raises(NodeNotEmpty, match=r"2 shards \(3\.0 MiB\) on stores 1, 2\. It is draining"):
-        node_life.remove(node, origin=origin)
+        node_lifecycle.remove(node, origin=origin)
     assert abs(shard_bytes - (3 << 20)) < 1000
     empty(node, origin)
     assert cluster_status.node(node).state == "drained"
-    assert node_life.remove(node, origin=origin).state == "removed"
+    assert node_lifecycle.remove(node, origin=origin).state == "removed"
     with pytest.raises(NodeRemoved, match="anvil admin nodes drain --node node-1 --cancel"):
         register_node("node-1", region=node.region.name, origin=origin)
-    assert node_life.cancel_drain(node, origin=origin).state == "active"
+    assert node_lifecycle.cancel_drain(node, origin=origin).state == "active"
     assert states(node) == ["active", "active"]
     register_node("node-1", region=node.region.name, origin=origin)
     actions = AuditEntry.objects.filter(target="node-1").order_by("pk").values_list("action", flat=True)
@@ -156,17 +156,17 @@ def test_what_was_removed_before_stays_removed(make_nodes: MakeNodes, origin: Or
     node = make_nodes(5)[0]
     first, second = Store.objects.filter(node=node).order_by("number")
     stores.begin_removal(first, origin=origin)
-    node_life.drain(node, origin=origin)
+    node_lifecycle.drain(node, origin=origin)
     second.refresh_from_db()
     with pytest.raises(InvalidArgument, match="it leaves with its node"):
         stores.cancel_removal(second, origin=origin)
-    node_life.cancel_drain(node, origin=origin)
+    node_lifecycle.cancel_drain(node, origin=origin)
     assert states(node) == ["leaving", "active"]
 
 
 def test_drives_that_come_and_go_while_a_node_is_drained(make_nodes: MakeNodes, origin: Origin) -> None:
     node, other = make_nodes(5)[:2]
-    drained = node_life.drain(node, origin=origin)
+    drained = node_lifecycle.drain(node, origin=origin)
     register_store("store-new", node=drained, origin=origin)
     assert Store.objects.get(store_id="store-new").state == "leaving"
     register_store("store-1a", node=other, origin=origin)
@@ -176,25 +176,25 @@ def test_drives_that_come_and_go_while_a_node_is_drained(make_nodes: MakeNodes, 
 def test_shards_need_other_nodes_to_go_to(make_nodes: MakeNodes, origin: Origin) -> None:
     nodes = make_nodes(6)
     with pytest.raises(InvalidArgument, match=r"5 nodes would be left.*profile 4\+2.*on 6.*Add a node"):
-        node_life.drain(nodes[0], origin=origin)
+        node_lifecycle.drain(nodes[0], origin=origin)
     assert states(nodes[0]) == ["active", "active"]
     for node in nodes[:5]:
-        node_life.drain(node, force=True, origin=origin)
+        node_lifecycle.drain(node, force=True, origin=origin)
     with pytest.raises(InvalidArgument, match="no other node"):
-        node_life.drain(nodes[5], force=True, origin=origin)
+        node_lifecycle.drain(nodes[5], force=True, origin=origin)
 
 
 def test_nodes_are_found_as_people_name_them(make_nodes: MakeNodes, region: Region, origin: Origin) -> None:
     make_nodes(2)
     register_node("abcdefgh", region=region.name, origin=origin, hostname="anvil2")
-    assert node_life.node_named("anvil1").node_id == "node-1"
-    assert node_life.node_named("abcd").node_id == "abcdefgh"
-    assert node_life.node_named("node-2").node_id == "node-2"
+    assert node_lifecycle.node_named("anvil1").node_id == "node-1"
+    assert node_lifecycle.node_named("abcd").node_id == "abcdefgh"
+    assert node_lifecycle.node_named("node-2").node_id == "node-2"
     for ambiguous in ("anvil2", "node"):
         with pytest.raises(InvalidArgument, match="2 nodes are called so"):
-            node_life.node_named(ambiguous)
+            node_lifecycle.node_named(ambiguous)
     with pytest.raises(NoSuchResource):
-        node_life.node_named("abc")
+        node_lifecycle.node_named("abc")
 
 
 def test_a_weight_outlives_restarts_until_it_is_given_back(make_nodes: MakeNodes, origin: Origin) -> None:
@@ -213,7 +213,7 @@ def test_a_pause_is_shown_until_it_ends(make_nodes: MakeNodes, region: Region, o
     make_nodes(3)
     paused = run_json("repair_pause", "--reason", "the switch is replaced")
     assert (paused["paused"], paused["reason"]) == (True, "the switch is replaced")
-    again = healing_pause.pause(region.name, origin=Origin("user:bob", reason="another"))
+    again = repair_pause.pause(region.name, origin=Origin("user:bob", reason="another"))
     assert again.reason == "the switch is replaced"
     concerns = run_json("repair_status")["concerns"]
     assert "the switch is replaced" in concerns[0]["text"] and "anvil repair resume" in concerns[0]["advice"]
@@ -235,10 +235,10 @@ def test_status_says_what_is_short_what_moves_and_who_is_gone(
     TaskRow.objects.create(
         kind="RepairBlob", key="a", payload={"blob_id": str(blob.id), "shards": {"1": "missing", "2": "corrupt"}}
     )
-    node_life.drain(nodes[0], origin=origin)
-    held_shards.look(frozenset({3, 4}))
-    healing_tally.add(Tally(repaired=2, moved=3, written_bytes=100))
-    healing_tally.add(Tally(moved=1))
+    node_lifecycle.drain(nodes[0], origin=origin)
+    shard_counts.look(frozenset({3, 4}))
+    repair_totals.add(Tally(repaired=2, moved=3, written_bytes=100))
+    repair_totals.add(Tally(moved=1))
     status = cluster_status.status()
     healing = run_json("nodes_show", "--node", "anvil1")
     assert (healing["state"], healing["held_shards"], healing["stores"]) == ("draining", 1, [1, 2])
@@ -263,7 +263,7 @@ def test_a_dead_node_degrades_objects_at_once(make_nodes: MakeNodes, members: di
     for stores_of_it in ((1, 3, 5), (1, 3, 5), (2, 4, 5, 7), (3, 5), (5, 7)):
         write_blob(*stores_of_it)
     BlobRow.objects.create(id=uuid4(), size=1, segment_bytes=1 << 20, k=2, m=2, stores=[1, 3, 5, 7])
-    held_shards.look()
+    shard_counts.look()
     assert cluster_status.status().redundancy == Redundancy()
     members["node-1"] = "dead"  # stores 1 and 2
     found = run_cluster_document()
@@ -311,7 +311,7 @@ def test_shard_lengths_are_those_of_the_files(region: Region) -> None:
     for size in (0, 1, 70_000, (2 << 20) + 1):
         BlobRow.objects.all().delete()
         shard_bytes = write_blob(1, 2, 3, size=size)
-        held = held_shards.counted_now([1], region=region.name)
+        held = shard_counts.counted_now([1], region=region.name)
         assert held is not None
         assert held.shards == 1
         assert abs(held.bytes - shard_bytes) <= 3, "to a byte for each segment"

@@ -12,7 +12,7 @@ from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.cluster.registered_nodes import RegisteredNodes
 from control.models import Region, Store
 from control.services.origin import Origin
-from control.services.topology import node_life, regions
+from control.services.topology import node_lifecycle, regions
 from control.services.topology.nodes import register_node, register_store
 from control.services.topology.stores import seen
 from dataplane.transport.base import StoreSpace
@@ -47,10 +47,10 @@ def nodes(region: Region, origin: Origin) -> None:
     for name in ("gone", "removed"):
         join(name, region, origin, address(name))
     Store.objects.filter(node__node_id="gone").update(last_seen_at=F("last_seen_at") - timedelta(minutes=4))
-    node = node_life.node_named("removed")
-    node_life.drain(node, force=True, origin=origin)
+    node = node_lifecycle.node_named("removed")
+    node_lifecycle.drain(node, force=True, origin=origin)
     Store.objects.filter(node=node).update(state="removed")
-    node_life.remove(node, origin=origin)
+    node_lifecycle.remove(node, origin=origin)
 
 
 @pytest.mark.usefixtures("nodes")

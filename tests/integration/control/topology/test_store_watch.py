@@ -11,7 +11,7 @@ from django.db import OperationalError
 from django.db.models import F
 
 from anvil_site.databases.in_thread import in_thread
-from anvil_site.node.drives.store_watch import StoreSightings, StoreWatch
+from anvil_site.node.drives.store_states import StoreSightings, StoreWatch
 from control.models import Region, Store
 from control.services.origin import Origin
 from control.services.topology import stores as service

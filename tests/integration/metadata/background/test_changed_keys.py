@@ -6,9 +6,9 @@ from datetime import UTC, datetime, timedelta
 
 import psycopg
 
-from dataplane.metadata.indexes.changed_keys import NAME, ChangedKeys
 from dataplane.metadata.journal.journal import Journal
 from dataplane.metadata.store import MetadataStore
+from dataplane.search.postgres.changed_keys import NAME, ChangedKeys
 from tests.support.metadata import take_lease
 
 INSERT = """

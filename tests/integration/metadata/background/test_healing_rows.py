@@ -9,7 +9,7 @@ from uuid import UUID
 import psycopg
 import pytest
 
-from dataplane.contracts import DeleteItem
+from dataplane.contracts.values import DeleteItem
 from dataplane.errors import OperationAborted
 from dataplane.metadata.redundancy.sweep_rows import HealingRows, KnownBlob
 from dataplane.metadata.store import MetadataStore

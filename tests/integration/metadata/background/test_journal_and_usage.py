@@ -10,16 +10,16 @@ from functools import partial
 import psycopg
 import pytest
 
-from dataplane import metrics
-from dataplane.contracts import NO_CONDITIONS, DeleteItem, ObjectAttributes, Versioning
+from dataplane.contracts.tenant_limits import Held
+from dataplane.contracts.values import NO_CONDITIONS, DeleteItem, ObjectAttributes, Versioning
 from dataplane.metadata.journal.horizon import HOLDER, made_since
 from dataplane.metadata.journal.journal import Journal
 from dataplane.metadata.journal.journal_periods import PERIODS_AHEAD, Period
-from dataplane.metadata.journal.open_writers import OpenWriters
+from dataplane.metadata.journal.open_transactions import OpenWriters
 from dataplane.metadata.journal.usage_rows import HELD, SINCE, BucketUsage, UsageRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.lease_guard import LeaseLostError
-from dataplane.tenant_limits import Held
+from dataplane.telemetry import metrics
 from tests.support.metadata import make_bucket, make_inline, make_joined, make_part, make_sharded, rows, take_lease
 
 

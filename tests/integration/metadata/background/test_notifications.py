@@ -9,20 +9,20 @@ from urllib.parse import unquote_plus
 import psycopg
 import pytest
 
-from dataplane.contracts import BucketRecord, DeleteItem, Versioning, WriteKind
-from dataplane.jobs import notifications
-from dataplane.jobs.leased import LeaseKeeper
-from dataplane.jobs.notifications import Notifications, SubscribedBucket
+from dataplane.contracts.values import BucketRecord, DeleteItem, Versioning, WriteKind
 from dataplane.jobs.steward_jobs import region_periodic
 from dataplane.metadata.journal.journal import Journal
-from dataplane.metadata.journal.notification_rows import NotificationRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.lease_guard import LeaseLostError
 from dataplane.metadata.tasks.lease_rows import LeaseRows
-from dataplane.metadata.uploads.upload_upkeep import UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
+from dataplane.notifications import job as notifications_job
 from dataplane.notifications.document import write_subscriptions
+from dataplane.notifications.job import Notifications, SubscribedBucket
+from dataplane.notifications.rows import NotificationRows
 from dataplane.notifications.subscriptions import Destination, Subscription
 from dataplane.tasks.changes import SNAPSHOT
+from dataplane.tasks.leased import LeaseKeeper
 from tests.support.doubles.memory_tasks import ManualClock
 from tests.support.metadata import make_bucket, make_inline, rows, take_lease
 from tests.support.postgres import Databases, django_connected_to
@@ -32,7 +32,7 @@ EVER = datetime(2020, 1, 1, tzinfo=UTC)
 
 
 class Subscriptions:
-    """`dataplane.jobs.notifications.Subscriptions` in memory: all that happens in its buckets, to webhook 1."""
+    """`dataplane.notifications.job.Subscriptions` in memory: all that happens in its buckets, to webhook 1."""
 
     def __init__(self, *buckets: BucketRecord) -> None:
         self.buckets = buckets
@@ -185,8 +185,8 @@ async def test_a_lost_lease_moves_nothing(store: MetadataStore, regional_url: st
 async def test_what_nobody_fetches_has_an_end(
     store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(notifications, "UNSENT_LIMIT", 2)
-    monkeypatch.setattr(notifications, "RECORDS_OF_A_MESSAGE", 1)
+    monkeypatch.setattr(notifications_job, "UNSENT_LIMIT", 2)
+    monkeypatch.setattr(notifications_job, "RECORDS_OF_A_MESSAGE", 1)
     bucket = make_bucket(regional_url)
     job, lease = Notifications(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
     for key in "abc":

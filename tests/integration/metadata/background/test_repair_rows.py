@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts import BlobRecord, DeleteItem, RepairReason
+from dataplane.contracts.values import BlobRecord, DeleteItem, RepairReason
 from dataplane.jobs.redundancy.repair_queue import RepairRequest
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.redundancy.repair_rows import RepairRows

@@ -7,11 +7,11 @@ import asyncio
 import psycopg
 import pytest
 
-from dataplane.contracts import BucketRecord, DeleteItem
-from dataplane.metadata.journal.notification_rows import NotificationRows
+from dataplane.contracts.tenant_limits import Held
+from dataplane.contracts.values import BucketRecord, DeleteItem
 from dataplane.metadata.journal.usage_rows import BucketUsage, UsageRows
 from dataplane.metadata.store import MetadataStore
-from dataplane.tenant_limits import Held
+from dataplane.notifications.rows import NotificationRows
 from tests.support.metadata import make_bucket, make_inline, rows, take_lease
 from tests.support.postgres import Databases
 

@@ -7,14 +7,14 @@ import asyncio
 import psycopg
 import pytest
 
-from dataplane import failpoints
-from dataplane.contracts import BucketRecord, ObjectAttributes, UploadRecord
+from dataplane.contracts.values import BucketRecord, ObjectAttributes, UploadRecord
 from dataplane.errors import NoSuchUpload
 from dataplane.jobs.cleanup.abandoned_uploads import AbandonedUploads
 from dataplane.jobs.cleanup.delete_bucket import DeleteBucket
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.lease_guard import LeaseLostError
-from dataplane.metadata.uploads.upload_upkeep import UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
+from dataplane.runtime import failpoints
 from tests.support.metadata import assert_consistent, make_bucket, make_joined, make_part, rows, take_lease
 
 PLAIN = ObjectAttributes()

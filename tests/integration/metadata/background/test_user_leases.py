@@ -7,9 +7,9 @@ from collections.abc import Callable
 
 import pytest
 
-from dataplane.contracts import BucketRecord, DeleteItem, ObjectAttributes, Versioning
+from dataplane.contracts.guards import Fence, Guards
+from dataplane.contracts.values import BucketRecord, DeleteItem, ObjectAttributes, Versioning
 from dataplane.errors import LeaseHeld, LeaseLost, QuotaExceeded
-from dataplane.guards import Fence, Guards
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks import user_lease_rows

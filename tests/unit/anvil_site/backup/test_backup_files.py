@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.backup import ordered_names
 from anvil_site.backup.manifest import chosen, read_manifest
-from anvil_site.backup.packed_files import SEGMENT_BYTES, PackedFile, lines, unpacked
 from anvil_site.backup.server_keys import require_keys, sealed_proofs
-from anvil_site.backup.target import BackupFailed, FolderTarget
+from anvil_site.backup.targets import external_sort
+from anvil_site.backup.targets.base import BackupFailed, FolderTarget
+from anvil_site.backup.targets.packed_files import SEGMENT_BYTES, PackedFile, lines, unpacked
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from tests.support.backup_places import add_backup
@@ -57,19 +57,19 @@ def test_a_cut_file_is_named(target: FolderTarget, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("count", [0, 1, 4, 5, 12, 13, 200])
 def test_names_are_ordered_however_many_runs_they_fill(count: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ordered_names, "RUN_NAMES", 4)
-    monkeypatch.setattr(ordered_names, "RUNS_AT_ONCE", 3)
+    monkeypatch.setattr(external_sort, "RUN_NAMES", 4)
+    monkeypatch.setattr(external_sort, "RUNS_AT_ONCE", 3)
     odd = ["line\nend", "line", "\udcff", "\N{SNOWMAN}/"]
     names = [*odd, *(os.urandom(4).hex() for _ in range(count))][:count]
-    assert list(ordered_names.in_order(names)) == sorted(names)
+    assert list(external_sort.in_order(names)) == sorted(names)
 
 
 def test_a_large_folder_is_listed_in_the_memory_of_a_small_one(
     target: FolderTarget, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """All blobs of four hours and a half lie in one."""
-    monkeypatch.setattr(ordered_names, "RUN_NAMES", 100)
-    monkeypatch.setattr(ordered_names, "RUNS_AT_ONCE", 4)
+    monkeypatch.setattr(external_sort, "RUN_NAMES", 100)
+    monkeypatch.setattr(external_sort, "RUNS_AT_ONCE", 4)
     peaks = []
     for count in (400, 4_000):
         (tmp_path / str(count)).mkdir()

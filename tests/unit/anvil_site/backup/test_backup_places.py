@@ -13,7 +13,7 @@ from anvil_site.backup.ownership import OWNER_FILE, ForeignPlaceError, Holdings,
 from anvil_site.backup.progress import Progress
 from anvil_site.backup.retention import keep_newest
 from anvil_site.backup.stored_blobs import stored_blobs
-from anvil_site.backup.target import Entry, FolderTarget, Target, write_file
+from anvil_site.backup.targets.base import Entry, FolderTarget, Target, write_file
 from anvil_site.backup.verify import verify
 from tests.support.backup_places import add_backup, blob_id, flip
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.layout import Layout
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.start.banner import banner
+from anvil_site.storage_layout import Layout
 
 SHARED = {
     "GLOBAL_DATABASE_URL": "postgresql://anvil:pw@db/global",

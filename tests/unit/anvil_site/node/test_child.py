@@ -16,7 +16,7 @@ import pytest
 from anvil_site.child_process import Account, before_exec, can_traverse
 from anvil_site.configuration.option_kinds import Address
 from anvil_site.node.processes.child import Child
-from anvil_site.node.processes.listening import CannotBind, bind
+from anvil_site.node.processes.sockets import CannotBind, bind
 from tests.support.node_process import is_alive
 from tests.support.waiting import wait_until
 

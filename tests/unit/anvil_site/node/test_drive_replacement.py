@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.layout import Layout
 from anvil_site.node.drives import drive_replacement
 from anvil_site.node.drives.drive_replacement import CannotReplace, adopt_empty_drive, remember_mounts, replace_drive
 from anvil_site.node.drives.stores import prepare_stores, store_id_at
-from dataplane.failpoints import armed, failing
+from anvil_site.storage_layout import Layout
+from dataplane.runtime.failpoints import armed, failing
 from dataplane.shards.identity import NotAStore, prepare_store, read_identity
 from dataplane.shards.layout import TEMPORARY_FAN_OUT
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from anvil_site.listener.protocol import mux_protocol
+from anvil_http.multiplexer import mux_protocol
 from anvil_site.node.processes.http_servers import HttpServers
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.cluster.membership_feed import MembershipFeed, follow, look
-from dataplane.contracts import Peer
+from dataplane.contracts.values import Peer
 from gossip.view import SeenMember, View
 from tests.support.waiting import until
 

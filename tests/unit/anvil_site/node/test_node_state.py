@@ -10,17 +10,17 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.configuration.option_rows import BadOptions
+from anvil_site.configuration.option_definition import BadOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.databases.mirrors.placement import Placement
-from anvil_site.layout import Layout, StorageError
 from anvil_site.node.drives.stores import load_identity, prepare_stores
-from anvil_site.node.state import refusals
+from anvil_site.node.state import startup_checks
 from anvil_site.node.state.primary_store import find_layout, survey_for_command
 from anvil_site.node.state.record import NodeRecord, decode_record, write_record
 from anvil_site.node.state.replicas import Replicas
 from anvil_site.node.state.secret_shares import combine_shares, split_files
 from anvil_site.node.state.survey import take_survey
+from anvil_site.storage_layout import Layout, StorageError
 
 FILES = {"secrets/secret_encryption_key": b"0f" * 32, "node/identity.pem": b"identity"}
 
@@ -95,21 +95,21 @@ def test_commands_find_the_primary_store_but_never_from_a_copy(tmp_path: Path) -
 
 def test_stores_of_two_nodes_and_copies_of_a_store_are_refused(tmp_path: Path) -> None:
     (ours, _), (theirs, _) = make_node(tmp_path / "ours", 2), make_node(tmp_path / "theirs", 2)
-    refusals.refuse_mixed_stores(take_survey(ours, 60))
+    startup_checks.refuse_mixed_stores(take_survey(ours, 60))
     with pytest.raises(StorageError, match=f"{theirs[1]} is a store of another node"):
-        refusals.refuse_mixed_stores(take_survey([*ours, theirs[1]], 60))
+        startup_checks.refuse_mixed_stores(take_survey([*ours, theirs[1]], 60))
     (tmp_path / "link").symlink_to(ours[1])
     with pytest.raises(StorageError, match="same store id"):
-        refusals.refuse_mixed_stores(take_survey([*ours, tmp_path / "link"], 60))
+        startup_checks.refuse_mixed_stores(take_survey([*ours, tmp_path / "link"], 60))
 
 
 def test_stores_of_an_earlier_release_without_their_first_one_are_no_first_start(tmp_path: Path) -> None:
     first, second = paths = [tmp_path / "a", tmp_path / "b"]
-    refusals.refuse_empty_start(take_survey(paths, 60), Layout(first))
+    startup_checks.refuse_empty_start(take_survey(paths, 60), Layout(first))
     prepare_stores(paths, Layout(first))
     for wrong in ([second], [tmp_path / "not-mounted", second]):
         with pytest.raises(StorageError, match="not a first start") as refusal:
-            refusals.refuse_empty_start(take_survey(wrong, 60), Layout(wrong[0]))
+            startup_checks.refuse_empty_start(take_survey(wrong, 60), Layout(wrong[0]))
         assert "empty" not in str(refusal.value)
 
 

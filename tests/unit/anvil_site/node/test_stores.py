@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.layout import Layout, StorageError
 from anvil_site.node.drives import storage_lock
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.drives.stores import load_identity, prepare_stores
+from anvil_site.storage_layout import Layout, StorageError
 
 
 def test_the_identity_is_made_once_and_private(tmp_path: Path) -> None:

@@ -13,19 +13,19 @@ from typing import Any, cast
 import pytest
 
 from anvil_site.asgi import api_application
-from anvil_site.node.processes.tracing_switch import exported_traces
-from dataplane import tracing
-from dataplane.contracts import Peer
+from anvil_site.observability.tracing import exported_traces
+from dataplane.contracts.values import Peer
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.metadata.database.batcher import Batcher
 from dataplane.shards.blob_ids import new_blob_id
-from dataplane.transport.answer_times import AnswerTimes
-from dataplane.transport.peer_client import PeerReadGroup, PeerWriteGroup
-from dataplane.transport.peer_link import PeerLink
-from dataplane.transport.peer_messages import Message
-from dataplane.transport.peer_proof import PeerKeys
-from dataplane.transport.peer_server import PeerServer
-from dataplane.transport.seen_nonces import SeenNonces, create_nonce_table
+from dataplane.telemetry import tracing
+from dataplane.transport.latency import AnswerTimes
+from dataplane.transport.peers.auth import PeerKeys
+from dataplane.transport.peers.client import PeerReadGroup, PeerWriteGroup
+from dataplane.transport.peers.link import PeerLink
+from dataplane.transport.peers.messages import Message
+from dataplane.transport.peers.replay_cache import SeenNonces, create_nonce_table
+from dataplane.transport.peers.server import PeerServer
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
@@ -168,7 +168,7 @@ async def test_what_fails_is_marked_and_what_the_caller_does_not_sample_is_not_s
 def test_a_node_serves_without_traces_and_says_why(
     more: dict[str, str], said: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setitem(sys.modules, "anvil_site.node.processes.otlp", None)  # as if its import had failed
+    monkeypatch.setitem(sys.modules, "anvil_site.observability.otlp", None)  # as if its import had failed
     with collector() as receiver, exported_traces({**endpoint(receiver), **more}, "node-1", "us-east-1"):
         assert not tracing.tracer.is_on
     assert said in caplog.text

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from control.iam.call import Call, Deployment, Place, Result
-from control.iam.subjects import Subject
+from control.iam.resource_types import Subject
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument
 from dataplane.ports import AccountCall

@@ -11,21 +11,21 @@ import pytest
 from botocore.session import Session
 
 from control.iam import (
-    accounts,
     call,
+    dispatcher,
     groups,
-    handover,
+    identity_policies,
     keys,
-    owned,
     policies,
     providers,
     roles,
+    session_tags,
     sts,
     users,
     web_identity,
 )
 from control.iam.table import OPERATIONS, Operation
-from control.iam.unserved import UNSERVED
+from control.iam.unsupported_parameters import UNSERVED
 
 ROWS = [(service, name, row) for service, rows in OPERATIONS.items() for name, row in rows.items()]
 
@@ -47,7 +47,7 @@ def test_what_has_a_result_answers_with_one(
 
 OF_EMPTY_LISTS = {"AllUsers", "AssignmentStatus", "ServiceName"}
 """Filters of lists that nothing is ever in: whatever they say, the answer is right."""
-WEB_IDENTITY = ("sts", accounts.WEB_IDENTITY)
+WEB_IDENTITY = ("sts", dispatcher.WEB_IDENTITY)
 
 
 @pytest.mark.parametrize(("service", "name"), [*((service, name) for service, name, _ in ROWS), WEB_IDENTITY])
@@ -59,5 +59,18 @@ def test_no_parameter_is_ignored(models: dict[str, typing.Any], service: str, na
 
 @cache
 def names_in_the_code() -> set[str]:
-    modules = (accounts, call, groups, handover, keys, owned, policies, providers, roles, sts, users, web_identity)
+    modules = (
+        dispatcher,
+        call,
+        groups,
+        session_tags,
+        keys,
+        identity_policies,
+        policies,
+        providers,
+        roles,
+        sts,
+        users,
+        web_identity,
+    )
     return set(re.findall(r'"([A-Z][A-Za-z]+)', "".join(map(inspect.getsource, modules))))

@@ -9,7 +9,7 @@ import pytest
 from control.statistics.charts import COUNT, SECONDS, SIZE, Line, axis_end, draw
 from control.statistics.forecast import full_text
 from control.statistics.history import SPANS, Point, arranged
-from control.statistics.texts import seconds_text, short_count, size_text
+from control.statistics.number_format import seconds_text, short_count, size_text
 
 NOW = datetime(2026, 5, 20, 14, 25, tzinfo=UTC)
 GB = 1 << 30

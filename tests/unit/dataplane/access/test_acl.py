@@ -22,7 +22,7 @@ from dataplane.access.acl import (
 )
 from dataplane.access.decide import ObjectAccess, Reason, Ruling, decide, decide_object
 from dataplane.access.policy.conditions import Effect
-from dataplane.contracts import BucketRecord, Grant, Principal
+from dataplane.contracts.values import BucketRecord, Grant, Principal
 
 BUCKET = BucketRecord(1, "photos", 1, "acme", "us-east-1", datetime(2026, 1, 1, tzinfo=UTC))
 OWNER = Principal(1, "acme", 1, "app", "A", (Grant("*", "*"),))

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from dataplane.access.decide import Reason, decide, decide_below
-from dataplane.contracts import BucketRecord, Grant, Principal
+from dataplane.contracts.values import BucketRecord, Grant, Principal
 
 WHEN = datetime(2026, 1, 1, tzinfo=UTC)
 PRIVATE = BucketRecord(1, "photos", 1, "acme", "us-east-1", WHEN)

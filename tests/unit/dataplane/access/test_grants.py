@@ -12,7 +12,7 @@ from dataplane.access.grants import (
     matches,
     reaches_below,
 )
-from dataplane.contracts import Grant
+from dataplane.contracts.values import Grant
 
 
 @pytest.mark.parametrize(

@@ -17,10 +17,10 @@ from dataplane.access.policy.parse import parse_policy
 from dataplane.access.policy.principals import caller_arn, principal_arn, user_id
 from dataplane.access.rules import NO_RULES, BucketRules
 from dataplane.access.sessions import MAX_TOKEN_CHARACTERS, SessionClaims, open_claims, seal_claims, session_credential
-from dataplane.contracts import BucketRecord, Grant, Principal
+from dataplane.contracts.identity import PrincipalKind, Session, Standing
+from dataplane.contracts.values import BucketRecord, Grant, Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidToken, MalformedPolicy, QuotaExceeded
-from dataplane.identity import PrincipalKind, Session, Standing
 
 BUCKET = BucketRecord(1, "photos", 1, "acme", "us-east-1", datetime(2026, 1, 1, tzinfo=UTC))
 USER = Principal(1, "acme", 7, "ann", "AK", path="/team/")

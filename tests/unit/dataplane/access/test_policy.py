@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from dataplane.access.policy.catalogue import ACTIONS, CONDITION_KEYS, PRINCIPAL_TAG, VARIABLES, actions_with
+from dataplane.access.policy.catalog import ACTIONS, CONDITION_KEYS, PRINCIPAL_TAG, VARIABLES, actions_with
 from dataplane.access.policy.conditions import Effect
 from dataplane.access.policy.document import Policy, Question
 from dataplane.access.policy.parse import MAX_POLICY_BYTES, parse_policy
 from dataplane.access.policy.patterns import Doubt, Values
 from dataplane.access.policy.principals import principal_arn
-from dataplane.contracts import Principal
+from dataplane.contracts.values import Principal
 from dataplane.errors import MalformedPolicy
 
 ANN = Principal(2, "other", 7, "ann", "AK")

@@ -7,11 +7,11 @@ from uuid import uuid4
 
 import pytest
 
-from dataplane.contracts import Checksum, ChecksumAlgorithm
+from dataplane.contracts.seals import SealKind
+from dataplane.contracts.values import Checksum, ChecksumAlgorithm
 from dataplane.crypto.keys import BrokenSeal, KeyRing
 from dataplane.crypto.object_keys import ObjectKey, ObjectKeyRing, WrongHolderKey, customer_ring
 from dataplane.errors import EncryptionKeyMissing
-from dataplane.seals import SealKind
 
 SERVER = ObjectKeyRing(KeyRing("one", {"one": b"o" * 32}))
 MINE = customer_ring(b"m" * 32)

@@ -8,7 +8,7 @@ import random
 
 import pytest
 
-from dataplane.contracts import Profile
+from dataplane.contracts.values import Profile
 from dataplane.erasure.codec import Codec, codec_for
 
 LADDER = [Profile(1, 1), Profile(1, 3), Profile(2, 1), Profile(2, 2), Profile(4, 2), Profile(6, 3), Profile(8, 4)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts import Profile
+from dataplane.contracts.values import Profile
 from dataplane.erasure.profile import candidate_profiles, choose_profile, parse_profile
 
 

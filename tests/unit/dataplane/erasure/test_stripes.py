@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts import Profile
+from dataplane.contracts.values import Profile
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, SegmentRange, Stripes
 
 SEGMENT = 1000

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from dataplane.clock import SystemClock
 from dataplane.jobs.cleanup.expire_spool import ExpireSpool
+from dataplane.runtime.clock import SystemClock
 from tests.support.engine import make_stores
 
 

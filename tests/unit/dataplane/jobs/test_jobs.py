@@ -12,19 +12,19 @@ from uuid import uuid4
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane import failpoints
-from dataplane.contracts import DeleteItem, ObjectAttributes
+from dataplane.contracts.values import DeleteItem, ObjectAttributes
+from dataplane.jobs.cleanup.completed_uploads import ForgetUploads
 from dataplane.jobs.cleanup.delete_bucket import DeleteBucket
 from dataplane.jobs.cleanup.delete_object import DeleteObject, ShardsLeftError
 from dataplane.jobs.cleanup.expire_spool import ExpireSpool
-from dataplane.jobs.cleanup.forget_uploads import ForgetUploads
-from dataplane.jobs.leased import LeaseKeeper
-from dataplane.jobs.measure_stores import MeasureStores
 from dataplane.jobs.redundancy.repair_blob import RepairBlob
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.steward_jobs import node_periodic, region_periodic, steward_tasks
-from dataplane.leases.state import HeldLease
+from dataplane.jobs.store_metrics import MeasureStores
 from dataplane.metadata.journal.journal import Journal
+from dataplane.runtime import failpoints
+from dataplane.tasks.lease_state import HeldLease
+from dataplane.tasks.leased import LeaseKeeper
 from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.doubles.memory_tasks import MemoryLeaseRows
 from tests.support.engine import MemoryBody, make_stores, running_engine

@@ -6,11 +6,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.values import BucketRecord
 from dataplane.jobs.cleanup.lifecycle import Lifecycle, Reach
-from dataplane.jobs.leased import LeaseKeeper
 from dataplane.jobs.scans.passes import PassKeeper
 from dataplane.lifecycle.rules import Calendar
+from dataplane.tasks.leased import LeaseKeeper
 from tests.support.doubles.memory_tasks import ManualClock, MemoryPassRows
 
 HOUR = 3600.0

@@ -9,11 +9,11 @@ from uuid import UUID
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts import BlobRecord, Profile, RepairReason, StoreCondition, StoreRecord, StoreState
-from dataplane.jobs.leased import LeaseKeeper
+from dataplane.contracts.values import BlobRecord, Profile, RepairReason, StoreCondition, StoreRecord, StoreState
 from dataplane.jobs.redundancy import move_shards
 from dataplane.jobs.redundancy.move_shards import MOVES, SETTLE_SECONDS, MoveShards
 from dataplane.jobs.scans.passes import PassKeeper
+from dataplane.tasks.leased import LeaseKeeper
 from tests.support.doubles.memory_tasks import ManualClock, MemoryPassRows
 
 

@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, Profile
 from dataplane.jobs.scans.orphan_rules import CLOCK_SKEW_SECONDS, OrphanRules
 from dataplane.shards.walk import FoundShard
 

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from dataplane.jobs.leased import LeaseKeeper
 from dataplane.jobs.scans import passes as passes_module
 from dataplane.jobs.scans.passes import EndedPass, PassInterrupted, PassKeeper, PassState, Progress, request_pass
+from dataplane.tasks.leased import LeaseKeeper
 from tests.support.doubles.memory_tasks import ManualClock, MemoryPassRows
 
 

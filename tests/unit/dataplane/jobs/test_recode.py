@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 from blake3 import blake3
 
-from dataplane.contracts import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, Profile
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.redundancy.recode import Recode
 from dataplane.jobs.redundancy.throttle import Throttle
-from dataplane.leases.state import HeldLease
 from dataplane.shards.reader import ShardReader
+from dataplane.tasks.lease_state import HeldLease
 from tests.support.crashes.damage import open_six, write_blob
 from tests.support.engine import RING
 

@@ -13,14 +13,14 @@ from pathlib import Path
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts import BlobRecord, Profile, StoreCondition, StoreState
+from dataplane.contracts.values import BlobRecord, Profile, StoreCondition, StoreState
 from dataplane.crypto.envelope import Envelope
-from dataplane.failpoints import armed, failing
 from dataplane.jobs.redundancy.repair_blob import RepairBlob, RepairIncomplete
 from dataplane.jobs.redundancy.throttle import Throttle
+from dataplane.runtime.failpoints import armed, failing
 from dataplane.shards.inspect import ShardState, inspect_shard
-from dataplane.shards.placing import WriteSettings
 from dataplane.shards.reader import ShardReader
+from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
 from tests.support.crashes.damage import DAMAGE, shard_file, swap
 from tests.support.doubles.blob_row import Rows

@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts import BlobRecord, Profile, StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.values import BlobRecord, Profile, StoreCondition, StoreRecord, StoreState
 from dataplane.jobs.redundancy.repair_plan import RepairPlan, Unmet, has_place, plan_repair
 from dataplane.shards.inspect import ShardState
 

@@ -6,7 +6,7 @@ from typing import cast
 
 from psycopg_pool import ConnectionPool
 
-from dataplane.metadata.database.patient_connection import HOPELESS_AFTER, HOPELESS_WAIT_SECONDS, Patience
+from dataplane.metadata.database.timeout_connection import HOPELESS_AFTER, HOPELESS_WAIT_SECONDS, Patience
 
 
 class Pool:

@@ -11,10 +11,10 @@ from typing import Any
 import grpc
 import pytest
 
-from dataplane.contracts import CompletedPart, Grant, ObjectAttributes, ObjectVersion, Versioning
+from dataplane.contracts.values import CompletedPart, Grant, ObjectAttributes, ObjectVersion, Versioning
 from dataplane.native.v1 import auth_pb2, links_pb2
 from dataplane.native.v1 import objects_pb2 as messages
-from dataplane.objects.whole_body import WholeBody
+from dataplane.objects.bytes_body import WholeBody
 from tests.support.grpc_servers import ServeGrpc
 from tests.support.native_api import Client, NativeApi, native_api, refused
 

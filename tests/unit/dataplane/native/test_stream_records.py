@@ -7,9 +7,9 @@ from unittest.mock import Mock
 
 import pytest
 
+from dataplane.contracts.pages import ListedObject, ObjectPage
 from dataplane.errors import InvalidKey
 from dataplane.native.stream_records import Place, Records, record_key
-from dataplane.pages import ListedObject, ObjectPage
 
 PLACES = [Place(number, number) for number in range(700)]
 

@@ -12,18 +12,18 @@ import grpc
 import grpc.aio
 import pytest
 
-from dataplane.clock import SYSTEM_CLOCK
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.pages import ListedObject, ObjectPage
+from dataplane.contracts.values import BucketRecord
 from dataplane.errors import AccessDenied
 from dataplane.metadata.tasks.kinds import JournalKind
+from dataplane.native.authentication import Callers
 from dataplane.native.authorizer import Wanted as WantedCall
 from dataplane.native.authorizer import Watchable
-from dataplane.native.callers import Callers
 from dataplane.native.servicers.watch import WatchServicer
 from dataplane.native.services import NativeService
 from dataplane.native.v1 import watch_pb2_grpc
 from dataplane.native.v1.watch_pb2 import WatchRequest, WatchResponse
-from dataplane.pages import ListedObject, ObjectPage
+from dataplane.runtime.clock import SYSTEM_CLOCK
 from dataplane.watch import feed
 from dataplane.watch import watches as watches_module
 from dataplane.watch.watches import Watches

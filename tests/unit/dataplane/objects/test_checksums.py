@@ -13,7 +13,7 @@ from uuid import uuid4
 import pytest
 
 from dataplane.checksums import new_digest
-from dataplane.contracts import BlobRecord, Checksum, ChecksumAlgorithm, ChecksumType, PartRecord, Profile
+from dataplane.contracts.values import BlobRecord, Checksum, ChecksumAlgorithm, ChecksumType, PartRecord, Profile
 from dataplane.objects.checksums import can_be, default_type, of_parts, result_of
 from dataplane.objects.digests import PARALLEL_PIECE_BYTES, DigestFeed
 

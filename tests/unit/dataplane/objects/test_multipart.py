@@ -11,7 +11,8 @@ from typing import Any
 
 import pytest
 
-from dataplane.contracts import (
+from dataplane.contracts.pages import PartPage
+from dataplane.contracts.values import (
     BucketRecord,
     Checksum,
     ChecksumAlgorithm,
@@ -37,7 +38,6 @@ from dataplane.errors import (
     PreconditionFailed,
 )
 from dataplane.objects.settings import ObjectSettings
-from dataplane.pages import PartPage
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.engine import Engine, MemoryBody, running_engine

@@ -12,8 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from dataplane import failpoints
-from dataplane.contracts import (
+from dataplane.contracts.values import (
     Checksum,
     ChecksumAlgorithm,
     DefaultRetention,
@@ -40,6 +39,7 @@ from dataplane.errors import (
     StorageFull,
 )
 from dataplane.objects.settings import ObjectSettings
+from dataplane.runtime import failpoints
 from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.engine import MemoryBody, make_stores, running_engine
 

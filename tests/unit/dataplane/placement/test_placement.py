@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts import BlobRecord, Profile, StoreRecord
+from dataplane.contracts.values import BlobRecord, Profile, StoreRecord
 from dataplane.placement.balance import better_places
 from dataplane.placement.domains import domain_count, fullest_cell, spread
 from dataplane.placement.rendezvous import ranked

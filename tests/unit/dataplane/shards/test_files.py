@@ -12,8 +12,8 @@ from uuid import UUID
 
 import pytest
 
-from dataplane import failpoints
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
+from dataplane.runtime import failpoints
 from dataplane.shards import files as files_module
 from dataplane.shards import layout
 from dataplane.shards.blob_ids import new_blob_id

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from dataplane.contracts import BlobRecord, RepairReason
+from dataplane.contracts.values import BlobRecord, RepairReason
 from dataplane.erasure.stripes import Stripes
 from dataplane.errors import ObjectDamaged
 from dataplane.shards.fragments import Patience

@@ -6,7 +6,7 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts import Profile
+from dataplane.contracts.values import Profile
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, Stripes
 from dataplane.shards.frames import (
     BadFrame,

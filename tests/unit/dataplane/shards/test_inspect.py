@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from dataplane import failpoints
-from dataplane.contracts import Profile
+from dataplane.contracts.values import Profile
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, Stripes
+from dataplane.runtime import failpoints
 from dataplane.shards.inspect import PIECE_BYTES, ShardFinding, ShardState, inspect_shard
 from tests.support.crashes.damage import DAMAGE, open_six, shard_file, swap, write_blob
 from tests.support.engine import Stores

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from dataplane import failpoints
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
+from dataplane.runtime import failpoints
 from dataplane.shards import files
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.native_publish import native_publish

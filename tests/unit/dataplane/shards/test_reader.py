@@ -11,12 +11,12 @@ from dataclasses import replace
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts import BlobRecord, Encryption, Profile
+from dataplane.contracts.values import BlobRecord, Encryption, Profile
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, Stripes
 from dataplane.errors import EncryptionKeyMissing, ObjectDamaged
-from dataplane.shards.placing import WriteSettings
 from dataplane.shards.reader import ReadSettings, ShardReader
+from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
 from tests.support.doubles.memory_transport import MemoryTransport
 from tests.support.engine import RING

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, Profile
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.profile import LADDER
-from dataplane.failpoints import armed, failing
+from dataplane.runtime.failpoints import armed, failing
 from dataplane.shards.fragments import TooFewFragmentsError
-from dataplane.shards.placing import WriteSettings
 from dataplane.shards.rebuild import rebuild_shards
+from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
 from dataplane.transport.base import StoreFailed, StoreHasNoRoom
 from tests.support.crashes.damage import DAMAGE, shard_file

@@ -7,12 +7,12 @@ import random
 
 import pytest
 
-from dataplane.contracts import Profile
+from dataplane.contracts.values import Profile
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.shards.frames import unpack_header
-from dataplane.shards.placing import WriteSettings
 from dataplane.shards.reader import ShardReader
+from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter, WrittenBlob
 from dataplane.transport.base import StoreHasNoRoom
 from tests.support.doubles.memory_transport import MemoryTransport

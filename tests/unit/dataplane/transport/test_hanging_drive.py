@@ -7,8 +7,8 @@ import threading
 
 import pytest
 
-from dataplane.transport import lanes
-from dataplane.transport.lanes import Lane
+from dataplane.transport import drive_executor
+from dataplane.transport.drive_executor import Lane
 
 
 async def test_a_lane_knows_that_its_drive_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -25,7 +25,7 @@ async def test_a_lane_knows_that_its_drive_hangs(monkeypatch: pytest.MonkeyPatch
         reading = asyncio.create_task(lane.read(stuck))
         assert await asyncio.to_thread(began.wait, 10)
         assert not lane.hangs, "it has only just been asked"
-        monkeypatch.setattr(lanes, "HANGS_AFTER_SECONDS", -1.0)
+        monkeypatch.setattr(drive_executor, "HANGS_AFTER_SECONDS", -1.0)
         assert lane.hangs
         answer.set()
         assert await reading == "late"

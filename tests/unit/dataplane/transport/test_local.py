@@ -12,13 +12,13 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts import StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.values import StoreCondition, StoreRecord, StoreState
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.shards import files
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.native_publish import WholeShard, native_publish
 from dataplane.transport.base import ShardFailure, StoreFailed, StoreSpace
-from dataplane.transport.lanes import Lane
+from dataplane.transport.drive_executor import Lane
 from dataplane.transport.local import SIDE_BY_SIDE_BYTES, LocalLimits, LocalTransport
 from tests.support.doubles.memory_tasks import ManualClock
 from tests.support.engine import Stores, make_stores

@@ -9,11 +9,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.tenant_limits import Held, Quota, Quotas
+from dataplane.contracts.values import BucketRecord
 from dataplane.errors import StorageQuotaExceeded
-from dataplane.objects.whole_body import WholeBody
+from dataplane.objects.bytes_body import WholeBody
 from dataplane.ports import Body
-from dataplane.tenant_limits import Held, Quota, Quotas
 from dataplane.usage.quotas import LOOK_SECONDS, QuotaKeeper
 
 BUCKET = BucketRecord(7, "photos", 1, "acme", "us-east-1", datetime.now(UTC))

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from gossip.core.awareness import MAX_SCORE, Awareness, heard_well
 from gossip.core.config import Config
+from gossip.core.local_health import MAX_SCORE, Awareness, heard_well
 from gossip.core.suspicion import Suspicion, suspicion_seconds
 
 

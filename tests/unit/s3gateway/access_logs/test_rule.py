@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from dataplane.contracts import BucketRecord
+from dataplane.contracts.values import BucketRecord
 from s3gateway.settings import MAX_KEY_BYTES
 from s3gateway.shapes.rules.logging_rule import KeyFormat, LoggingRule, allows_keys, object_key
 

@@ -9,9 +9,9 @@ import tarfile
 
 import pytest
 
-from s3gateway.body import unpacked
+from s3gateway.body import decompression
+from s3gateway.body.decompression import PIECE_BYTES, UnpackedSource
 from s3gateway.body.tar_reader import TarReader
-from s3gateway.body.unpacked import PIECE_BYTES, UnpackedSource
 from s3gateway.http.errors import S3Error
 from tests.support.requests.archives import tar_of
 
@@ -73,7 +73,7 @@ async def test_a_bomb_is_bounded(pack: object) -> None:
 
 
 async def test_streams_of_nothing_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(unpacked, "MAX_STREAMS", 10)
+    monkeypatch.setattr(decompression, "MAX_STREAMS", 10)
     with pytest.raises(S3Error, match="more than 10 compressed streams"):
         await unpack(gzip.compress(b"") * 11)
 

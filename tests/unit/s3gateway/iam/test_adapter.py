@@ -20,7 +20,7 @@ from s3gateway.app import S3Gateway
 from s3gateway.http.request import S3Request
 from s3gateway.iam.adapter import MAX_BODY_BYTES
 from s3gateway.iam.error_codes import refusal
-from s3gateway.iam.replies import result_document
+from s3gateway.iam.responses import result_document
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.gateway import gateway_over

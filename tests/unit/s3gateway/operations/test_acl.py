@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts import BucketRecord, Grant
+from dataplane.contracts.values import BucketRecord, Grant
 from s3gateway.app import S3Gateway
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.requests.gateway_client import GatewayClient

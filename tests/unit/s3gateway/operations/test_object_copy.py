@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from dataplane.contracts import BucketRecord, Grant, Versioning
+from dataplane.contracts.values import BucketRecord, Grant, Versioning
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_objects import MemoryObjects

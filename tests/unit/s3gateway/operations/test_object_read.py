@@ -9,9 +9,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts import BucketRecord, ObjectAttributes, ObjectHeaders, Versioning
+from dataplane.contracts.values import BucketRecord, ObjectAttributes, ObjectHeaders, Versioning
 from dataplane.errors import ObjectDamaged
-from s3gateway.operations.links import LINK
+from s3gateway.operations.extensions.links import LINK
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.requests.gateway_client import GatewayClient

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from s3gateway.select.feed import first_record
+from s3gateway.select.errors import Refused
 from s3gateway.select.missing_header import missing_header
-from s3gateway.select.refusals import Refused
+from s3gateway.select.object_input import first_record
 from s3gateway.select.selection import CsvInput
 
 

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from s3gateway.select.refusals import Refused
+from s3gateway.select.errors import Refused
 from s3gateway.select.statement import EVERY, parse_statement
 
 

@@ -1,0 +1,207 @@
+"""Parses the arguments of the S3 client commands. It imports no HTTP or XML code, so usage errors appear quickly."""
+
+from __future__ import annotations
+
+import argparse
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from anvil_cli import COMMANDS
+from anvil_cli.patterns import Rule
+
+_PLACE: Final = "s3://BUCKET/KEY or ALIAS:BUCKET/KEY"
+_UNITS: Final = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40}
+_SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
+_MOST_SHARED_SECONDS: Final = 604800
+
+
+def parser() -> argparse.ArgumentParser:
+    made = argparse.ArgumentParser("anvil", description="Commands for any S3 store.", allow_abbrev=False)
+    commands = made.add_subparsers(dest="command", required=True, metavar="COMMAND")
+    own = {
+        name: commands.add_parser(name, help=text, description=f"{text[0].upper()}{text[1:]}.", allow_abbrev=False)
+        for name, text in COMMANDS.items()
+    }
+    for name in COMMANDS.keys() - {"alias", "completion", "cat", "personaldb"}:
+        own[name].add_argument("--json", action="store_true", help="one JSON object on each line")
+    own["ls"].add_argument(
+        "place", nargs="?", default="s3://", help="s3://BUCKET/PREFIX or ALIAS:BUCKET; default: buckets"
+    )
+    own["ls"].add_argument("-r", "--recursive", action="store_true", help="everything below, not folders")
+    for name in ("cp", "mv"):
+        own[name].add_argument("sources", nargs="+", metavar="source", help=f"files, {_PLACE}, or - (standard input)")
+        own[name].add_argument("target", help="the same, or a folder if it ends in /")
+        own[name].add_argument("-r", "--recursive", action="store_true", help="what is in the source, a folder")
+    own["sync"].add_argument("source", help=f"a folder, {_PLACE}")
+    own["sync"].add_argument("target", help="the same")
+    own["sync"].add_argument("--delete", action="store_true", help="then remove what only the target has")
+    own["sync"].add_argument("--checksum", action="store_true", help="compare contents instead of size and time")
+    own["diff"].add_argument("--checksum", action="store_true", help="compare contents, not only names and sizes")
+    own["rm"].add_argument("places", nargs="+", metavar="place", help=_PLACE)
+    own["rm"].add_argument("-r", "--recursive", action="store_true", help="everything below")
+    own["rm"].add_argument("--force", action="store_true", help="with -r: allow a whole bucket without --include")
+    own["cat"].add_argument("places", nargs="+", metavar="place", help=_PLACE)
+    own["du"].add_argument("places", nargs="+", metavar="place", help="s3://BUCKET/PREFIX")
+    own["find"].add_argument("place", help="s3://BUCKET/PREFIX")
+    for option, text in (("larger", "than this size, as 10M"), ("smaller", "than this size")):
+        own["find"].add_argument(f"--{option}", type=size, metavar="SIZE", help=text)
+    for option, text in (("newer", "than this age, as 12h or 7d"), ("older", "than this age")):
+        own["find"].add_argument(f"--{option}", type=duration, metavar="AGE", help=text)
+    own["diff"].add_argument("source", help=f"a folder, {_PLACE}")
+    own["diff"].add_argument("target", help="the same")
+    own["share"].add_argument("place", help=_PLACE)
+    own["share"].add_argument(
+        "--expires", type=_shared_time, default=3600, metavar="TIME", help="default: 1h; at most 7d"
+    )
+    own["share"].add_argument("--upload", action="store_true", help="for a PUT of this object instead of a GET")
+    for name in ("mb", "rb"):
+        own[name].add_argument("places", nargs="+", metavar="bucket", help="s3://BUCKET or ALIAS:BUCKET")
+    _add_shared(own)
+    _add_personaldb(own["personaldb"])
+    _add_alias(own["alias"])
+    own["completion"].add_argument("shell", choices=("bash", "zsh", "fish", "places"))
+    own["completion"].add_argument("word", nargs="?", default="s3://", help="with `places`: what they begin with")
+    return made
+
+
+def _add_shared(own: dict[str, argparse.ArgumentParser]) -> None:
+    for name in COMMANDS.keys() - {"alias", "completion", "personaldb"}:
+        own[name].add_argument("--profile", default="", metavar="NAME", help="of ~/.aws/config, for s3://")
+    for name in ("cp", "mv", "sync", "rm", "find", "diff"):
+        for option in ("include", "exclude"):
+            own[name].add_argument(
+                f"--{option}",
+                dest="rules",
+                action=_AddRule,
+                metavar="PATTERN",
+                help="files or folders below the source, such as '*.jpg' or 'site/uploads'; the last match decides",
+            )
+    for name in ("cp", "mv", "sync", "rm"):
+        own[name].add_argument("--dry-run", action="store_true", help="print what would be done")
+        own[name].add_argument("-q", "--quiet", action="store_true", help="print only errors")
+        own[name].add_argument("--jobs", type=_jobs, default=8, metavar="N", help="transfers at a time; default: 8")
+    for name in ("cp", "mv", "sync"):
+        own[name].add_argument("--content-type", type=_media_type, metavar="TYPE", help="default: by the file's name")
+        own[name].add_argument("--no-tags", action="store_true", help="copy objects without their tags")
+
+
+def _add_declarations(verbs: Mapping[str, argparse.ArgumentParser]) -> None:
+    create, sync, watch, restore = (verbs[name] for name in ("create", "sync", "watch", "restore"))
+    for parsers, name, value, text in (
+        ((sync,), "--rename", "OLD=NEW", "a table was renamed, or with TABLE.OLD=NEW a column"),
+        ((sync,), "--drop", "TABLE[.COLUMN]", "a table or a column was dropped, not renamed"),
+        ((sync, restore), "--fill", "TABLE.COLUMN=SQL", "the value for rows that have none in a NOT NULL column"),
+        (
+            (create, sync),
+            "--reference",
+            "TABLE.COLUMN=PARENT",
+            "the column holds row numbers of PARENT, or of no table",
+        ),
+        ((sync, watch), "--same-rows", "TABLE", "new rows that are equal or share a unique value are one row"),
+        ((sync, watch), "--distinct-rows", "TABLE", "equal new rows are two rows, even if they look like copies"),
+    ):
+        for parser in parsers:
+            parser.add_argument(name, action="append", default=[], metavar=value, help=f"{text}; repeatable")
+    for parser in (sync, watch):
+        parser.add_argument("--allow-deletions", action="store_true", help="do not ask before deleting most rows")
+    sync.add_argument(
+        "--schema", choices=("mine", "theirs"), help="whose schema is the newer one, if both have changed"
+    )
+
+
+def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:
+    names = "create|sync|watch|conflicts|references|log|verify|repair|restore|project"
+    verbs = personaldb.add_subparsers(dest="verb", required=True, metavar=names)
+    own = {}
+    for name, text in (
+        ("create", "make a group that shares this file"),
+        ("sync", "exchange changes with the group; makes the file where there is none"),
+        ("watch", "sync whenever something changes, here or in the group, without end"),
+        ("conflicts", "print what merges on this device have dropped or renumbered"),
+        ("references", "print the columns that follow a row when it gets another number"),
+        ("log", "print what was agreed, and who changed it"),
+        ("verify", "check the whole history and its certificates, offline"),
+        ("repair", "upload missing or damaged objects again, and withdraw a schema that nobody can apply"),
+        ("restore", "bring rows back as they were, in a new file or for everybody"),
+        ("project", "keep read-only files with some tables, columns and rows in the group's bucket"),
+    ):
+        own[name] = verbs.add_parser(name, help=text, description=f"{text[0].upper()}{text[1:]}.", allow_abbrev=False)
+        own[name].add_argument("file", help="a SQLite file; FILE-anvil beside it is what was last agreed")
+        own[name].add_argument("--json", action="store_true", help="one JSON object on each line")
+    for name in ("create", "sync", "watch", "repair", "restore", "project"):
+        own[name].add_argument(
+            "--group", required=name == "create", metavar="BUCKET/GROUP", help="or ALIAS:BUCKET/GROUP"
+        )
+    for name in ("sync", "watch"):
+        own[name].add_argument(
+            "--keep", choices=("mine", "theirs"), default="mine", help="if others changed the same value; default: mine"
+        )
+    _add_declarations(own)
+    own["conflicts"].add_argument(
+        "--clear", nargs="+", default=[], metavar="ID", help="remove these conflicts with their values, or `all`"
+    )
+    own["log"].add_argument("--limit", type=int, default=100, metavar="N", help="the last N entries; default: 100")
+    wanted = """a file with {"KEY": {"TABLE": {"columns": ["id"], "where": {"owner": "ann"}}}}; default: print them"""
+    own["project"].add_argument("definition", nargs="?", help=wanted)
+    when = "the number of an entry, or a time as 2026-12-31T18:00 (UTC)"
+    own["restore"].add_argument("--at", required=True, metavar="WHEN", help=when)
+    own["restore"].add_argument("--to", metavar="NEW", help="write this file, and leave the present rows as they are")
+
+
+def _add_alias(alias: argparse.ArgumentParser) -> None:
+    verbs = alias.add_subparsers(dest="verb", required=True, metavar="set|list|remove")
+    new = verbs.add_parser("set", help="make or replace one", description="Name an endpoint.", allow_abbrev=False)
+    new.add_argument("name")
+    new.add_argument("url", help="http://HOST:PORT or https://HOST")
+    new.add_argument("access_key", nargs="?", help="default: AWS_ACCESS_KEY_ID, else you are asked")
+    new.add_argument("secret_key", nargs="?", help="better left out: you are asked, and no other program sees it")
+    new.add_argument("--region", default="", help="default: us-east-1")
+    new.add_argument("--anonymous", action="store_true", help="without keys")
+    verbs.add_parser("list", help="print names and URLs", description="Print names and URLs.", allow_abbrev=False)
+    old = verbs.add_parser("remove", help="forget one", description="Forget an endpoint.", allow_abbrev=False)
+    old.add_argument("name")
+
+
+class _AddRule(argparse.Action):
+    """An argparse action that collects `--include` and `--exclude` in one list, because their order matters."""
+
+    def __call__(
+        self,
+        parser: argparse.ArgumentParser,
+        namespace: argparse.Namespace,
+        values: str | Sequence[Any] | None,
+        option_string: str | None = None,
+    ) -> None:
+        rules = getattr(namespace, self.dest) or []
+        setattr(namespace, self.dest, [*rules, Rule(option_string == "--include", str(values))])
+
+
+def size(text: str) -> int:
+    if not (found := re.fullmatch(r"(\d{1,15})([kmgt]?)(i?b)?", text.lower())):
+        raise argparse.ArgumentTypeError(f"{text!r} is no size: write a number, or one as 10K, 10M, 10G")
+    return int(found[1]) * _UNITS[found[2]]
+
+
+def duration(text: str) -> int:
+    if not (found := re.fullmatch(r"(\d{1,9})([smhdw]?)", text)):
+        raise argparse.ArgumentTypeError(f"{text!r} is no time: write 30m, 12h or 7d")
+    return int(found[1]) * _SECONDS[found[2] or "s"]
+
+
+def _shared_time(text: str) -> int:
+    if not 0 < (seconds := duration(text)) <= _MOST_SHARED_SECONDS:
+        raise argparse.ArgumentTypeError(f"{text!r} must be more than 0 and at most 7d")
+    return seconds
+
+
+def _media_type(text: str) -> str:
+    if not re.fullmatch(r"[\w.+-]+/[\w.+-]+(\s*;[ -~]*)?", text, re.ASCII):
+        raise argparse.ArgumentTypeError(f"{text!r} is no type: write one as text/plain")
+    return text
+
+
+def _jobs(text: str) -> int:
+    if not text.isdecimal() or not 1 <= int(text) <= 64:
+        raise argparse.ArgumentTypeError(f"{text!r} must be 1 to 64")
+    return int(text)

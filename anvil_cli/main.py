@@ -1,0 +1,135 @@
+"""The entry point of the S3 client commands.
+
+The exit status is 0 on success, 1 if something failed or `diff` found a difference, and 2 for a usage error.
+"""
+
+from __future__ import annotations
+
+import gc
+import os
+import signal
+import sys
+from argparse import ArgumentParser, Namespace, _SubParsersAction
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, TypeVar
+
+from anvil.s3.errors import FAILED, CommandFailed
+from anvil_cli.arguments import parser
+from anvil_cli.names import shown
+from anvil_cli.patterns import Chosen
+
+if TYPE_CHECKING:
+    from anvil_cli.commands.completion import Words
+    from anvil_cli.session import Session
+
+INTERRUPTED = 128 + signal.SIGINT
+_JOBS = 4
+_Command = TypeVar("_Command")
+PIPE_CLOSED = 128 + signal.SIGPIPE
+
+
+def main(argv: Sequence[str], others: Words | None = None) -> int:
+    """Run a command and return its exit status. `others` lists the remaining `anvil` commands for completion."""
+    arguments = parse(argv)
+    for stream in (sys.stdout, sys.stderr):
+        stream.reconfigure(errors="backslashreplace")  # type: ignore[union-attr] # a terminal may know fewer characters
+    try:
+        status = _run(arguments, others or {})
+        sys.stdout.flush()
+    except CommandFailed as error:
+        lines = map(shown, str(error).split("\n"))  # a store's message can repeat a key
+        sys.stderr.write("anvil: " + "\n".join(lines) + "\n")
+        return error.status
+    except BrokenPipeError:  # `| head` has read enough
+        os._exit(PIPE_CLOSED)
+    except OSError as error:  # of the output, or of a file that names aliases
+        sys.stderr.write(f"anvil: {error}\n")
+        return FAILED
+    except KeyboardInterrupt:  # threads may wait for the network; what has arrived stays for the next time
+        goes_on = arguments.command in ("cp", "mv", "sync")
+        hint = "; the same command goes on with the parts that are there" if goes_on else ""
+        sys.stderr.write(f"\nanvil: interrupted{hint}\n")
+        sys.stdout.flush()
+        os._exit(INTERRUPTED)
+    return status
+
+
+def parse(argv: Sequence[str]) -> Namespace:
+    """Parse the command line, and exit if it is invalid.
+
+    Options may appear between names, as in `cp a b -r s3://photos`. With `--` they must come first, because argparse
+    cannot combine both features.
+    """
+    whole = parser()
+    own = _commands_below(whole).get(argv[0]) if argv else None
+    if own is None or "--" in argv or _commands_below(own):  # of `alias set`, the verb takes the arguments
+        return whole.parse_args(argv)
+    return own.parse_intermixed_args(argv[1:], Namespace(command=argv[0]))
+
+
+def _commands_below(one: ArgumentParser) -> Mapping[str, ArgumentParser]:
+    return next((action.choices for action in one._actions if isinstance(action, _SubParsersAction)), {})
+
+
+def _run(arguments: Namespace, others: Words) -> int:
+    if arguments.command == "completion":
+        from anvil_cli.commands.completion import places, script  # noqa: PLC0415 - each command loads what it needs
+
+        if arguments.shell == "places":
+            sys.stdout.writelines(f"{one}\n" for one in places(arguments.word, os.environ))
+        else:
+            sys.stdout.write(script(arguments.shell, others))
+        return 0
+    if arguments.command == "alias":
+        from anvil_cli.commands.alias import change_aliases  # noqa: PLC0415
+
+        change_aliases(os.environ, arguments)
+        return 0
+
+    from anvil_cli.output import Output  # noqa: PLC0415
+    from anvil_cli.session import Session  # noqa: PLC0415
+
+    output = Output(as_json=getattr(arguments, "json", False), quiet=getattr(arguments, "quiet", False))
+    session = Session(os.environ, output, getattr(arguments, "jobs", _JOBS), getattr(arguments, "profile", ""))
+    try:
+        if arguments.command == "personaldb":
+            return _loaded(_personaldb())(session, arguments) or 0
+        chosen = Chosen(getattr(arguments, "rules", None) or ())
+        status = _loaded(_command(arguments.command))(session, arguments, chosen)
+    except CommandFailed:  # not after an interrupt, which must not wait for the network
+        session.close()
+        raise
+    finally:
+        output.close()
+    session.close()
+    return status or (FAILED if output.has_failed else 0)
+
+
+def _loaded(command: _Command) -> _Command:
+    """Enable garbage collection now that `command` is imported, and return it.
+
+    Imports leave no garbage, so the objects created so far are excluded from collection.
+    """
+    gc.freeze()
+    gc.enable()
+    return command
+
+
+def _personaldb() -> Callable[[Session, Namespace], int | None]:
+    try:
+        from anvil_cli.personaldb.commands import run  # noqa: PLC0415
+    except ModuleNotFoundError as error:
+        if error.name != "apsw":
+            raise
+        raise CommandFailed("PersonalDB needs the package apsw: pip install 'anvil-store[personaldb]'") from error
+    return run
+
+
+def _command(name: str) -> Callable[[Session, Namespace, Chosen], int | None]:
+    if name in ("ls", "cat", "du", "find", "diff", "share"):
+        from anvil_cli.commands import read  # noqa: PLC0415
+
+        return getattr(read, name)  # type: ignore[no-any-return]
+    from anvil_cli.commands import write  # noqa: PLC0415
+
+    return getattr(write, name)  # type: ignore[no-any-return]

@@ -1,0 +1,106 @@
+"""Prints command output as text or JSON, and shows transfer progress on a terminal.
+
+Results go to standard output and everything else to standard error.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import threading
+import time
+from typing import Final
+
+from anvil_cli.names import shown
+from dataplane.runtime.sizes import format_size
+
+_LINE_SECONDS: Final = 0.1
+_BAR: Final = 24
+
+
+def readable_size(count: float) -> str:
+    """Format a size with at most three digits before the decimal point, so that columns stay aligned."""
+    return format_size(count, threshold=999.5)
+
+
+def bar(done: int, total: int | None, seconds: float) -> str:
+    """Format the progress line. `total` is None while more work is still being discovered."""
+    rate = done / seconds if seconds else 0.0
+    if total is None:
+        return f"{readable_size(done)}, {readable_size(rate)}/s"
+    share = min(1.0, done / total) if total else 1.0
+    filled = "#" * int(share * _BAR)
+    left = f", {(total - done) / rate:.0f} s left" if rate and total > done else ""
+    return f"[{filled:-<{_BAR}}] {share:4.0%} of {readable_size(total)}, {readable_size(rate)}/s{left}"
+
+
+def _json_line(fields: object) -> str:
+    """Serialize to one line of JSON. Non-ASCII text is escaped only if the line contains unprintable characters."""
+    line = json.dumps(fields, ensure_ascii=False)
+    return line if line.isprintable() else json.dumps(fields)
+
+
+class Output:
+    """A thread-safe writer for a command's results, notices and progress bar."""
+
+    def __init__(self, *, as_json: bool, quiet: bool = False) -> None:
+        self._as_json, self._quiet = as_json, quiet
+        self._has_bar = sys.stderr.isatty() and not as_json and not quiet
+        self._lock = threading.Lock()
+        self._done, self._total, self._is_total = 0, 0, False
+        self._began = time.monotonic()
+        self._drawn = 0.0
+        self.has_failed = False
+
+    def result(self, line: str, **fields: object) -> None:
+        """Print `line`, or `fields` in JSON mode. Names in `line` must already be escaped with `shown`."""
+        with self._lock:
+            self._clear()
+            sys.stdout.write((_json_line(fields) if self._as_json else line) + "\n")
+
+    def done(self, line: str, **fields: object) -> None:
+        """Print the confirmation of a completed action, unless `--quiet` is set."""
+        if not self._quiet:
+            self.result(line, **fields)
+
+    def notice(self, text: str) -> None:
+        with self._lock:
+            self._clear()
+            sys.stderr.write(f"anvil: {shown(text)}\n")
+
+    def left_out(self, text: str, is_fault: bool) -> None:
+        self.has_failed |= is_fault
+        self.notice(text)
+
+    def failure(self, name: str, reason: object) -> None:
+        self.has_failed = True
+        if self._as_json:
+            self.result("", name=name, status="failed", error=str(reason))
+        self.notice(f"{shown(name)}: {reason}")
+
+    def expect(self, count: int) -> None:
+        with self._lock:
+            self._total += count
+
+    def expect_no_more(self) -> None:
+        self._is_total = True
+
+    def advance(self, count: int) -> None:
+        with self._lock:
+            self._done += count
+            now = time.monotonic()
+            if self._has_bar and now - self._drawn >= _LINE_SECONDS:
+                self._drawn = now
+                total = self._total if self._is_total else None
+                sys.stderr.write("\r\x1b[K" + bar(self._done, total, now - self._began))
+                sys.stderr.flush()
+
+    def close(self) -> None:
+        with self._lock:
+            self._clear()
+        sys.stdout.flush()
+
+    def _clear(self) -> None:
+        if self._has_bar and self._drawn:
+            sys.stderr.write("\r\x1b[K")
+            self._drawn = 0.0

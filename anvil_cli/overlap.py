@@ -1,0 +1,69 @@
+"""Detects whether two remote names may refer to the same object, even through aliases with different URLs."""
+
+from __future__ import annotations
+
+from anvil.s3.connection import Reply
+from anvil.s3.errors import CommandFailed, Hopeless, NotThere, Refused, UsageMistaken
+from anvil_cli.names import as_path, shown
+from anvil_cli.s3.client import LINK_HEADER
+from anvil_cli.s3.locations import Remote
+from anvil_cli.session import Session
+
+
+def version_of(description: Reply) -> tuple[str, ...]:
+    """Return the headers of a HEAD reply that change when the object is written."""
+    names = ("etag", "content-length", "last-modified", "x-amz-version-id", LINK_HEADER)
+    return tuple(map(description.header, names))
+
+
+def refuse_same_object(session: Session, source: Remote, target: Remote, *, moves: bool) -> None:
+    """Raise `CommandFailed` if both are one object. A move needs proof that they are not."""
+    if source.place.bucket != target.place.bucket or as_path(source.place.key) != as_path(target.place.key):
+        return
+    if source.place == target.place and _have_same_url(session, source, target):
+        raise CommandFailed("this is both source and target")
+    if moves and _look_identical(session, source, target, if_unreadable=True):
+        raise CommandFailed(
+            f"{shown(str(target))} cannot be told apart from the source, so both names may lead to one object: "
+            "if they do not, use `anvil cp` and then `anvil rm`"
+        )
+
+
+def refuse_overlap(session: Session, source: Remote, target: Remote, *, deletes: bool) -> None:
+    """Raise `UsageMistaken` if one folder contains the other, because a copy could then replace a source."""
+    one, other = source.folder().place, target.folder().place
+    if one.bucket != other.bucket:
+        return
+    names = f"{shown(str(source))} and {shown(str(target))}"
+    if _are_nested(one.key, other.key) and _have_same_url(session, source, target):
+        raise UsageMistaken(f"{names} overlap")
+    if one.key == other.key or not _are_nested(as_path(one.key), as_path(other.key)):
+        return  # in a mirror, every object goes to its own name
+    sample = next((found.key for found in session.store(source).objects(one) if found.size), None)
+    if sample is None:
+        return
+    twin = target.at(as_path(one.key) + sample.removeprefix(one.key))
+    if _look_identical(session, source.at(sample), twin, if_unreadable=deletes):
+        first = shown(str(source.at(sample)))
+        raise UsageMistaken(f"{names} may overlap: {first} cannot be told apart from {shown(str(twin))}")
+
+
+def _are_nested(one: str, other: str) -> bool:
+    return one.startswith(other) or other.startswith(one)
+
+
+def _have_same_url(session: Session, one: Remote, other: Remote) -> bool:
+    return session.store(one).connection.endpoint.url == session.store(other).connection.endpoint.url
+
+
+def _look_identical(session: Session, one: Remote, other: Remote, *, if_unreadable: bool) -> bool:
+    try:
+        first, second = (session.store(each).head(each.place)[1] for each in (one, other))
+    except Hopeless:
+        raise
+    except NotThere:
+        return False
+    except Refused:
+        return if_unreadable
+    # A proxy in front of one URL may drop a header, so only headers that both replies have can prove a difference.
+    return all(a == b for a, b in zip(version_of(first), version_of(second), strict=True) if a and b)

@@ -1,0 +1,165 @@
+"""Imports the policy and the public access block, in an order that never opens the target wider than the source."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import islice
+from typing import Final
+
+from anvil.s3.connection import Connection
+from anvil.s3.errors import CommandFailed, Refused
+from anvil_cli.s3.client import Place, Store
+from anvil_cli.s3_import.context import Context
+from anvil_cli.s3_import.documents import element, equivalent, read_text, read_xml, xml_text
+from anvil_cli.s3_import.policies import Policy, Statement, statement_name, translate_policy
+from anvil_cli.s3_import.report import ConflictError, Outcome
+from anvil_cli.s3_import.settings import Settings
+
+_BLOCK: Final = "publicAccessBlock"
+_FLAGS: Final = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets")
+_SAMPLES: Final = 5
+"""The number of objects under each public prefix that are requested anonymously."""
+
+
+class AccessRules:
+    def __init__(self, context: Context, settings: Settings) -> None:
+        self._context = context
+        self._settings = settings
+        self._policy = Policy()
+        self._block: set[str] = set()
+        self._is_policy_pending = False
+
+    def before_objects(self) -> None:
+        """Apply everything that restricts reading. Raises `CommandFailed` if objects must not be copied."""
+        context, skip = self._context, self._context.options.skip
+        if "policy" not in skip:
+            self._policy = translate_policy(read_text(context.source, context.path, "policy"))
+        if _BLOCK not in skip:
+            self._block = self._flags(context.source)
+            self._detect_account_block()
+            # BlockPublicPolicy would refuse a public policy that the source already had when the flag was set.
+            self._tighten(self._block - {"BlockPublicPolicy"})
+        if "policy" in skip:
+            return
+        if self._settings.read(context.target, "policy") is None:
+            self._require_private()
+        policy = self._policy
+        is_new = not equivalent(policy.text(policy.statements), context.journal.setting("policy").source)
+        is_equal = equivalent(policy.text(policy.statements), self._settings.read(context.target, "policy"))
+        # A new Deny of writes, as on a source that is frozen for the cut-over, would stop the import's own writes.
+        self._is_policy_pending = is_new and not is_equal and policy.denies_writes
+        is_imported = self._sync(policy.without_writes() if self._is_policy_pending else policy.statements)
+        if not is_imported or not policy.allows:
+            self._require_private()
+
+    def after_objects(self) -> None:
+        context = self._context
+        if self._is_policy_pending:
+            with context.report.attempt(context.setting_name("policy")):
+                self._is_policy_pending = False
+                self._sync(self._policy.statements)
+        if _BLOCK not in context.options.skip:
+            with context.report.attempt(context.setting_name(_BLOCK)):
+                if own := self._tighten(self._block) - self._block:
+                    detail = f"the target also has {', '.join(sorted(own))}; an import never turns these off"
+                    context.report.add(Outcome.KEPT, context.setting_name(_BLOCK), detail)
+
+    @property
+    def allows_anyone(self) -> bool:
+        """Whether the imported policy has an Allow statement."""
+        return bool(self._policy.allows)
+
+    def _sync(self, statements: list[Statement]) -> bool:
+        statements = self._without_widening(statements)
+        context, policy = self._context, replace(self._policy, statements=statements)
+
+        def apply() -> list[str]:
+            if policy.denies and context.source_product.startswith("minio") and not self._is_policy_pending:
+                detail = "its Deny statements now apply to all callers; MinIO applies them only to anonymous ones"
+                context.report.add(Outcome.CHANGED, context.setting_name("policy"), detail)
+            if self._settings.try_write("policy", policy.text(statements)) is None:
+                return []
+            try:
+                return self._settings.write_parts("policy", policy.denies, policy.allows, policy.text, statement_name)
+            except Refused as error:
+                self._withdraw_allows()
+                raise CommandFailed(
+                    f"the target refuses the policy's Deny statements ({error}); put an equivalent policy at the "
+                    "target and use --skip policy"
+                ) from error
+
+        is_imported = self._settings.sync("policy", policy.text(statements), apply)
+        if is_imported and not self._is_policy_pending:
+            for detail in policy.left_out:
+                context.report.add(Outcome.LEFT_OUT, context.setting_name("policy"), detail)
+        return is_imported
+
+    def _without_widening(self, statements: list[Statement]) -> list[Statement]:
+        """If the target has objects of its own, apply only the changes that restrict access."""
+        context = self._context
+        if not self._settings.would_write("policy", self._policy.text(statements)):
+            return statements
+        present = translate_policy(self._settings.read(context.target, "policy"))
+        narrowed = [each for each in statements if each.get("Effect") != "Allow" or each in present.allows]
+        narrowed += [each for each in present.denies if each not in statements]
+        try:
+            if narrowed != statements:
+                self._settings.require_only_imports("policy", "the wider access")
+        except ConflictError as error:
+            if not self._is_policy_pending:
+                context.report.add_error(context.setting_name("policy"), error)
+            return narrowed
+        return statements
+
+    def _withdraw_allows(self) -> None:
+        """Remove what an earlier import allowed, since the source now has a Deny that the target cannot apply."""
+        earlier = translate_policy(self._settings.read(self._context.target, "policy"))
+        self._settings.sync("policy", earlier.text(earlier.denies))
+
+    def _require_private(self) -> None:
+        status = read_xml(self._context.target, self._context.path, "policyStatus")
+        if status is not None and status.findtext("IsPublic", "").lower() == "true":
+            raise ConflictError(
+                "the target bucket is public by a setting that does not come from the source; make it private, or "
+                "accept that with --skip policy"
+            )
+
+    def _flags(self, store: Store) -> set[str]:
+        root = read_xml(store, self._context.path, _BLOCK)
+        return {flag for flag in _FLAGS if root is not None and root.findtext(flag, "").lower() == "true"}
+
+    def _tighten(self, flags: set[str]) -> set[str]:
+        """Turn these flags on at the target, and return all that are on."""
+        present = self._flags(self._context.target)
+        if not flags <= present:
+            values = {flag: str(flag in flags | present).lower() for flag in _FLAGS}
+            self._settings.write(_BLOCK, xml_text(element("PublicAccessBlockConfiguration", **values)))
+        return flags | present
+
+    def _detect_account_block(self) -> None:
+        """Detect an account-wide public access block on AWS, which shows only in responses to anonymous requests."""
+        context = self._context
+        if "RestrictPublicBuckets" in self._block or context.source_product.startswith("minio"):
+            return
+        places = [
+            Place(context.place.bucket, each.key)
+            for prefix in self._policy.public_prefixes()
+            for each in islice(context.source.objects(Place(context.place.bucket, prefix)), _SAMPLES)
+        ]
+        if places and all(map(self._refuses_anonymous, places)):
+            self._block.add("RestrictPublicBuckets")
+            detail = (
+                "the source refuses anonymous reads that its policy allows, so RestrictPublicBuckets is on; "
+                f"to open the bucket, turn it off and use --skip {_BLOCK}"
+            )
+            context.report.add(Outcome.CHANGED, context.setting_name(_BLOCK), detail)
+
+    def _refuses_anonymous(self, place: Place) -> bool:
+        anonymous = Connection(replace(self._context.source.connection.endpoint, credential=None))
+        try:
+            anonymous.ask("HEAD", f"/{place}")
+        except Refused as error:
+            return error.http_status in (401, 403)
+        finally:
+            anonymous.close()
+        return False

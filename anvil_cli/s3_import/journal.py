@@ -1,0 +1,316 @@
+"""Records what imports wrote, so that a later run can distinguish changes at the source from changes at the target.
+
+There is one SQLite file for each source, target and bucket. The listings of the current run are stored in temporary
+tables, which bounds memory and makes the comparison independent of the order in which a store lists its keys.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import sqlite3
+import threading
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from itertools import islice
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import quote, unquote
+
+from anvil.s3.errors import Hopeless
+from anvil_cli.s3.client import Place, Store
+from anvil_cli.s3_import.attributes import Attributes
+from anvil_cli.s3_import.listing import TICK, SourceVersion, Version
+from dataplane.contracts.guards import Observed
+
+_FORMAT: Final = 1
+_PAGE: Final = 500
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_LISTED: Final = "key TEXT, id TEXT, size INT, etag TEXT, modified INT, is_marker INT, is_latest INT, owner TEXT"
+_SCHEMA: Final = f"""
+    PRAGMA journal_mode = WAL;
+    PRAGMA synchronous = NORMAL;
+    PRAGMA user_version = {_FORMAT};
+    CREATE TABLE IF NOT EXISTS bucket (identity TEXT);
+    CREATE TABLE IF NOT EXISTS replaced_source (prefix TEXT PRIMARY KEY);
+    CREATE TABLE IF NOT EXISTS settings (name TEXT PRIMARY KEY, source TEXT, target TEXT, refused TEXT);
+    CREATE TABLE IF NOT EXISTS copies (
+        key TEXT, source_id TEXT, source_etag TEXT, source_modified INT, target_id TEXT, target_etag TEXT,
+        created INT, attributes TEXT, PRIMARY KEY (key, source_id)
+    ) WITHOUT ROWID;
+    CREATE INDEX IF NOT EXISTS copies_by_time ON copies (key, created, source_id);
+    CREATE INDEX IF NOT EXISTS copies_by_target ON copies (key, target_id);
+    CREATE TEMP TABLE source ({_LISTED}, created INT, target_id TEXT, derived_id TEXT, PRIMARY KEY (key, id));
+    CREATE INDEX temp.source_by_time ON source (key, created, id);
+    CREATE INDEX temp.source_by_derived_id ON source (key, derived_id);
+    CREATE TEMP TABLE target ({_LISTED}, PRIMARY KEY (key, id));
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class CopyRecord:
+    """A version as it was at the source and at the target when an import last found them equal."""
+
+    key: str
+    source_id: str
+    source_etag: str
+    source_modified: datetime
+    target_id: str
+    target_etag: str
+    created: datetime
+    attributes: Attributes
+
+    def matches_source(self, version: Version) -> bool:
+        return (self.source_etag, self.source_modified) == (version.etag, version.modified)
+
+    def matches_target(self, version: Version) -> bool:
+        return version.observed == Observed(self.created.replace(microsecond=0), self.target_etag)
+
+
+@dataclass(frozen=True, slots=True)
+class SettingRecord:
+    """A bucket setting as an import last requested it and as the target then reported it."""
+
+    source: str | None = None
+    target: str | None = None
+    refused: Sequence[str] = ()
+
+
+def journal_folder(root: Path, source: Store, target: Store) -> Path:
+    urls = [store.connection.endpoint.url.rstrip("/") for store in (source, target)]
+    return root / hashlib.sha256(json.dumps(urls).encode()).hexdigest()[:16]
+
+
+def journal_paths(folder: Path) -> dict[str, Path]:
+    """Return the journals in a folder by the names of their buckets."""
+    return {unquote(path.stem): path for path in sorted(folder.glob("*.sqlite"))}
+
+
+@contextmanager
+def open_journal(folder: Path, bucket: str) -> Iterator[Journal]:
+    path = folder / f"{quote(bucket, safe='')}.sqlite"
+    try:
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        path.touch(mode=0o600)
+    except OSError as error:
+        raise Hopeless(f"cannot write the journal {path}: {error.strerror}; choose a folder with --journal") from error
+    try:
+        with closing(sqlite3.connect(path, timeout=60, isolation_level=None, check_same_thread=False)) as database:
+            [(version,)] = database.execute("PRAGMA user_version")
+            if version > _FORMAT:
+                raise Hopeless(f"the journal {path} has format {version}, from a newer release: use that release")
+            database.executescript(_SCHEMA)
+            yield Journal(database, bucket)
+    except sqlite3.DatabaseError as error:
+        raise Hopeless(f"cannot use the journal {path}: {error}; free some space, or remove it if damaged") from error
+
+
+class Journal:
+    """The import journal of one bucket. It is thread-safe."""
+
+    def __init__(self, database: sqlite3.Connection, bucket: str) -> None:
+        self._database = database
+        self._bucket = bucket
+        self._lock = threading.Lock()
+        self._source_has_versions = True
+
+    def bind(self, identity: str, *, is_new: bool) -> None:
+        """Associate the journal with the target bucket.
+
+        Clear it if it belongs to an earlier bucket of the same name.
+        """
+        if is_new or self._run("SELECT identity FROM bucket") != [(identity,)]:
+            for table in ("copies", "settings", "replaced_source", "bucket"):
+                self._run(f"DELETE FROM {table}")  # noqa: S608 - the names are constants
+            self._run("INSERT INTO bucket VALUES (?)", identity)
+
+    def setting(self, name: str) -> SettingRecord:
+        rows = self._run("SELECT source, target, refused FROM settings WHERE name = ?", name)
+        return SettingRecord(rows[0][0], rows[0][1], json.loads(rows[0][2])) if rows else SettingRecord()
+
+    def save_setting(self, name: str, record: SettingRecord) -> None:
+        refused = json.dumps(list(record.refused))
+        self._run("REPLACE INTO settings VALUES (?, ?, ?, ?)", name, record.source, record.target, refused)
+
+    def record(self, key: str, source_id: str) -> CopyRecord | None:
+        rows = self._run("SELECT * FROM copies WHERE key = ? AND source_id = ?", key, source_id)
+        return _record(rows[0]) if rows else None
+
+    def record_of_target(self, version: Version) -> CopyRecord | None:
+        rows = self._run("SELECT * FROM copies WHERE key = ? AND target_id = ?", version.place.key, version.version_id)
+        return _record(rows[0]) if rows else None
+
+    def save(self, record: CopyRecord) -> None:
+        self._run(
+            "REPLACE INTO copies VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
+            *(record.key, record.source_id, record.source_etag, _number(record.source_modified)),
+            *(record.target_id, record.target_etag, _number(record.created), record.attributes.to_json()),
+        )
+
+    def forget(self, record: CopyRecord) -> None:
+        self._run("DELETE FROM copies WHERE key = ? AND source_id = ?", record.key, record.source_id)
+
+    def load(self, source: Iterable[SourceVersion], target: Iterable[Version], *, source_has_versions: bool) -> None:
+        """Store the listings of this run."""
+        self._source_has_versions = source_has_versions
+        rows = ((*_columns(each.listed), _number(each.created), each.target_id, each.derived_id) for each in source)
+        self._fill("REPLACE INTO source VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", rows)
+        self._fill("REPLACE INTO target VALUES (?, ?, ?, ?, ?, ?, ?, ?)", map(_columns, target))
+
+    def source_bytes(self) -> int:
+        return int(self._run("SELECT total(size) FROM source")[0][0])
+
+    def source_keys(self, *, with_empty_version: bool) -> Iterator[str]:
+        query = """
+            SELECT key FROM source WHERE key > ? GROUP BY key HAVING max(size = 0 AND NOT is_marker) = ?
+            ORDER BY key LIMIT ?
+        """
+        after = ""
+        while rows := self._run(query, after, with_empty_version, _PAGE):
+            yield from (key for (key,) in rows)
+            after = rows[-1][0]
+
+    def latest_source(self, key: str) -> SourceVersion:
+        [row] = self._run("SELECT * FROM source WHERE key = ? ORDER BY is_latest DESC, created DESC LIMIT 1", key)
+        return self._source_version(row)
+
+    def source_versions(self, key: str) -> Iterator[SourceVersion]:
+        """Yield the versions of a key, oldest first."""
+        query = "SELECT * FROM source WHERE key = ? AND (created, id) > (?, ?) ORDER BY created, id LIMIT ?"
+        after = (-(2**63), "")
+        while rows := self._run(query, key, *after, _PAGE):
+            yield from map(self._source_version, rows)
+            after = (rows[-1][8], rows[-1][1])
+
+    def source_of_target(self, version: Version) -> SourceVersion | None:
+        """Return the version at the source whose copy would have this version's id."""
+        query = """
+            SELECT * FROM source WHERE key = ?1 AND id = ?2
+            UNION ALL SELECT * FROM source WHERE key = ?1 AND derived_id = ?2
+        """
+        rows = self._run(query, version.place.key, version.version_id)
+        return self._source_version(rows[0]) if rows else None
+
+    def newest_time(self, key: str, besides: str) -> datetime | None:
+        """Return the latest time at the target of the key's other versions, imported or not yet."""
+        query = """
+            SELECT max(created) FROM (
+                SELECT created FROM source WHERE key = ?1 AND id <> ?2
+                UNION ALL SELECT created FROM copies WHERE key = ?1 AND source_id <> ?2
+            )
+        """
+        [(created,)] = self._run(query, key, besides)
+        return None if created is None else _time(created)
+
+    def target(self, key: str, version_id: str) -> Version | None:
+        rows = self._run("SELECT * FROM target WHERE key = ? AND id = ?", key, version_id)
+        return self._version(rows[0]) if rows else None
+
+    def current_target(self, key: str) -> Version | None:
+        rows = self._run("SELECT * FROM target WHERE key = ? AND is_latest ORDER BY modified DESC LIMIT 1", key)
+        return self._version(rows[0]) if rows else None
+
+    def check_source_replaced(self, prefix: str) -> bool:
+        """Return whether this or an earlier run found that the source has lost all imported versions under its prefix.
+
+        This indicates a wiped or recreated source. The bucket's creation date is unreliable, because AWS changes it.
+        The result is stored, because the next run would find the versions that this run copies.
+        """
+        query = """
+            SELECT max(EXISTS (
+                SELECT 1 FROM source s WHERE s.key = c.key AND s.id = c.source_id AND s.modified = c.source_modified
+            )) FROM copies c WHERE key >= ?1 AND key < ?1 || char(1114111)
+        """
+        if self._run(query, prefix) == [(0,)]:
+            self._run("REPLACE INTO replaced_source VALUES (?)", prefix)
+        found = self._run("SELECT prefix FROM replaced_source")
+        return any(each.startswith(prefix) or prefix.startswith(each) for (each,) in found)
+
+    def settle_source_replaced(self, prefix: str) -> None:
+        """Clear the results of `check_source_replaced` under `prefix` once no deletions are pending there."""
+        if next(self.keys_with_deletions(prefix), None) is None:
+            self._run("DELETE FROM replaced_source WHERE prefix >= ?1 AND prefix < ?1 || char(1114111)", prefix)
+
+    def keys_with_deletions(self, prefix: str) -> Iterator[str]:
+        """Yield the keys below `prefix` that had a version which the source no longer lists."""
+        query = """
+            SELECT DISTINCT key FROM copies c WHERE key > ? AND key >= ?
+                AND NOT EXISTS (SELECT 1 FROM source s WHERE s.key = c.key AND s.id = c.source_id)
+            ORDER BY key LIMIT ?
+        """
+        after = ""
+        while rows := self._run(query, after, "" if after else prefix, _PAGE):
+            for (after,) in rows:
+                if not after.startswith(prefix):
+                    return
+                yield after
+
+    def deletions(self, key: str) -> Iterator[CopyRecord]:
+        """Yield the records of a key whose versions the source no longer lists, oldest first."""
+        query = """
+            SELECT * FROM copies c WHERE key = ? AND (created, source_id) > (?, ?)
+                AND NOT EXISTS (SELECT 1 FROM source s WHERE s.key = c.key AND s.id = c.source_id)
+            ORDER BY created, source_id LIMIT ?
+        """
+        after = (-(2**63), "")
+        while rows := self._run(query, key, *after, _PAGE):
+            yield from map(_record, rows)
+            after = (rows[-1][6], rows[-1][1])
+
+    def target_only(self) -> Iterator[Version]:
+        """Yield the versions at the target that correspond to nothing at the source or in the journal."""
+        query = """
+            SELECT * FROM target t WHERE (key, id) > (?, ?)
+                AND NOT EXISTS (SELECT 1 FROM copies c WHERE c.key = t.key AND c.target_id = t.id)
+                AND NOT EXISTS (SELECT 1 FROM source s WHERE s.key = t.key AND s.id = t.id)
+                AND NOT EXISTS (SELECT 1 FROM source s WHERE s.key = t.key AND s.derived_id = t.id)
+            ORDER BY key, id LIMIT ?
+        """
+        after = ("", "")
+        while rows := self._run(query, *after, _PAGE):
+            yield from map(self._version, rows)
+            after = rows[-1][:2]
+
+    def forget_target(self, version: Version) -> None:
+        self._run("DELETE FROM target WHERE key = ? AND id = ?", version.place.key, version.version_id)
+
+    def _run(self, statement: str, *parameters: object) -> list[Any]:
+        with self._lock:
+            return self._database.execute(statement, parameters).fetchall()
+
+    def _fill(self, statement: str, rows: Iterator[tuple[object, ...]]) -> None:
+        while page := list(islice(rows, _PAGE)):
+            with self._lock, self._database:
+                self._database.execute("BEGIN")
+                self._database.executemany(statement, page)
+
+    def _version(self, row: Sequence[Any], *, needs_id: bool = True) -> Version:
+        key, version_id, size, etag, modified, is_marker, is_latest, owner = row[:8]
+        place = Place(self._bucket, key)
+        return Version(
+            place, version_id, size, etag, _time(modified), bool(is_marker), bool(is_latest), owner, needs_id
+        )
+
+    def _source_version(self, row: Sequence[Any]) -> SourceVersion:
+        return SourceVersion(self._version(row, needs_id=self._source_has_versions), _time(row[8]), row[9], row[10])
+
+
+def _columns(version: Version) -> tuple[object, ...]:
+    identity = (version.place.key, version.version_id, version.size, version.etag, _number(version.modified))
+    return (*identity, version.is_marker, version.is_latest, version.owner)
+
+
+def _record(row: Sequence[Any]) -> CopyRecord:
+    key, source_id, source_etag, modified, target_id, target_etag, created, attributes = row
+    source = (source_id, source_etag, _time(modified))
+    return CopyRecord(key, *source, target_id, target_etag, _time(created), Attributes.from_json(attributes))
+
+
+def _number(time: datetime) -> int:
+    return (time - _EPOCH) // TICK
+
+
+def _time(microseconds: int) -> datetime:
+    return _EPOCH + microseconds * TICK

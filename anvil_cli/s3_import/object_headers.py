@@ -1,0 +1,74 @@
+"""Translates the headers of a source object into those of the request that writes its copy."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from anvil.s3.connection import Reply
+from dataplane.contracts.values import STORAGE_CLASSES, ChecksumAlgorithm
+
+LINK: Final = "x-amz-meta-anvil-link"
+_METADATA: Final = "x-amz-meta-"
+_EXTRACT: Final = "x-amz-meta-snowball-auto-extract"
+_CHECKSUM: Final = "x-amz-checksum-"
+_ALGORITHMS: Final = frozenset(algorithm.value.lower() for algorithm in ChecksumAlgorithm)
+_KEPT: Final = frozenset(
+    (
+        "content-type", "content-encoding", "content-language", "content-disposition", "cache-control", "expires",
+        "x-amz-website-redirect-location",
+    )
+)  # fmt: skip
+
+
+class Checksum(NamedTuple):
+    algorithm: str
+    """The name of the checksum algorithm, in lower case."""
+    value: str
+    is_composite: bool
+
+    @property
+    def header(self) -> dict[str, str]:
+        return {_CHECKSUM + self.algorithm: self.value}
+
+
+def checksum_of(reply: Reply) -> Checksum | None:
+    for name, value in reply.headers.items():
+        algorithm = name.lower().removeprefix(_CHECKSUM)
+        if name.lower().startswith(_CHECKSUM) and algorithm not in ("type", "mode", "algorithm"):
+            return Checksum(algorithm, value, "-" in value or reply.header(f"{_CHECKSUM}type") == "COMPOSITE")
+    return None
+
+
+def is_supported(checksum: Checksum) -> bool:
+    return checksum.algorithm in _ALGORITHMS
+
+
+def stored_headers(reply: Reply, size: int, changes: list[str]) -> dict[str, str]:
+    """Return the content headers, metadata and storage class, and add to `changes` what differs."""
+    headers: dict[str, str] = {}
+    for given, value in reply.headers.items():
+        name = given.lower()
+        if name in _KEPT or name.startswith(_METADATA):
+            headers[name] = f"{headers[name]},{text_of(value)}" if name in headers else text_of(value)
+    # The target would act on these: unpack the object, or serve another object in its place.
+    for name in (_EXTRACT,) if size else (_EXTRACT, LINK):
+        if name in headers:
+            renamed = name
+            while renamed in headers:
+                renamed = f"{_METADATA}imported-{renamed.removeprefix(_METADATA)}"
+            headers[renamed] = headers.pop(name)
+            changes.append(f"{name} would be a command at the target, and is stored as {renamed}")
+    storage_class = reply.header("x-amz-storage-class")
+    if storage_class in STORAGE_CLASSES:
+        headers["x-amz-storage-class"] = storage_class
+    elif storage_class:
+        changes.append(f"its storage class is STANDARD instead of {storage_class}")
+    return headers
+
+
+def text_of(value: str) -> str:
+    """Decode a header value. Python reads headers as Latin-1, and S3 sends UTF-8."""
+    try:
+        return value.encode("latin-1").decode()
+    except UnicodeError:
+        return value

@@ -1,0 +1,117 @@
+"""Reads one version from a store in blocks of bounded size, and finds the parts that it was uploaded in."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from http.client import HTTPResponse
+from typing import Final, NamedTuple
+
+from anvil.s3.connection import Reply
+from anvil.s3.errors import CommandFailed, Hopeless, Refused
+from anvil_cli.s3.client import Store
+from anvil_cli.s3.part_plan import MOST_PARTS, Span
+from anvil_cli.s3_import.listing import Version
+from anvil_cli.s3_import.object_headers import Checksum, checksum_of
+from anvil_cli.transfers.workers import Workers
+
+BLOCK_BYTES: Final = 8 << 20
+"""The maximum amount of content that a thread holds in memory."""
+WITH_CHECKSUM: Final = {"x-amz-checksum-mode": "ENABLED"}
+_MULTIPART_ETAG: Final = re.compile(r"[0-9a-f]{32}-([1-9][0-9]{0,4})")
+
+
+class _BodyNotNeededError(Exception):
+    pass
+
+
+class Part(NamedTuple):
+    span: Span
+    checksum: Checksum | None = None
+
+
+def part_count(etag: str) -> int:
+    """Return the number of parts that an ETag states, or 0."""
+    match = _MULTIPART_ETAG.fullmatch(etag)
+    return int(match[1]) if match and int(match[1]) <= MOST_PARTS else 0
+
+
+@dataclass(frozen=True, slots=True)
+class Reader:
+    store: Store
+    version: Version
+    etag: str = ""
+    """The expected ETag. If it is set, requests fail once the version's content changes."""
+
+    def head(self, **query: str) -> Reply:
+        path, headers = f"/{self.version.place}", WITH_CHECKSUM | self._condition
+        return self.store.connection.ask("HEAD", path, self.version.query | query, headers=headers)
+
+    def get(self, length: int, headers: Mapping[str, str]) -> tuple[Reply, bytes]:
+        """Read at most one byte more than the expected `length`."""
+        body = b""
+
+        def receive(response: HTTPResponse) -> None:
+            nonlocal body
+            body = response.read(length + 1)
+
+        path, lines = f"/{self.version.place}", {**headers, **self._condition}
+        reply = self.store.connection.ask("GET", path, self.version.query, headers=lines, receive=receive)
+        return reply, body
+
+    def blocks(self, start: int, length: int) -> Iterator[bytes]:
+        for position in range(start, start + length, BLOCK_BYTES):
+            span = Span(0, position, min(BLOCK_BYTES, start + length - position))
+            _, block = self.get(span.length, {"range": span.range})
+            if len(block) != span.length:
+                raise CommandFailed(f"the store sent {len(block):,} bytes for the range {span.range}")
+            yield block
+
+    def digest(self) -> bytes:
+        digest = hashlib.sha256()
+        for block in self.blocks(0, self.version.size):
+            digest.update(block)
+        return digest.digest()
+
+    def parts(self, workers: Workers) -> list[Part] | None:
+        """Return the parts of a multipart object, or None if the store does not report them."""
+        try:
+            found = workers.parts(self._part, range(1, part_count(self.etag) + 1))
+        except Hopeless:
+            raise
+        except Refused as error:
+            if error.http_status not in (400, 416, 501):
+                raise
+            return None
+        parts, start = [], 0
+        for number, (length, checksum) in enumerate(found, 1):
+            parts.append(Part(Span(number, start, length), checksum))
+            start += length
+        return parts if parts and start == self.version.size else None
+
+    def _part(self, number: int) -> tuple[int, Checksum | None]:
+        reply = self.head(partNumber=str(number))
+        length = int(reply.header("content-length") or 0)
+        if length == self.version.size and part_count(self.etag) > 1:  # SeaweedFS heeds partNumber only in a GET.
+            return self._length_of_get(number), None
+        return length, checksum_of(reply)
+
+    def _length_of_get(self, number: int) -> int:
+        length = 0
+
+        def receive(response: HTTPResponse) -> None:
+            nonlocal length
+            length = int(response.headers.get("content-length") or 0)
+            raise _BodyNotNeededError  # This closes the connection.
+
+        path, query = f"/{self.version.place}", self.version.query | {"partNumber": str(number)}
+        with suppress(_BodyNotNeededError):
+            self.store.connection.ask("GET", path, query, headers=self._condition, receive=receive)
+        return length
+
+    @property
+    def _condition(self) -> dict[str, str]:
+        return {"if-match": f'"{self.etag}"'} if self.etag else {}

@@ -1,0 +1,147 @@
+"""Thread pools for transfers. Files and parts use separate pools, so a file waiting for its parts cannot block them."""
+
+from __future__ import annotations
+
+import threading
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor, as_completed, wait
+from functools import partial
+from queue import SimpleQueue
+from typing import Final, TypeVar
+
+from anvil_cli.transfers.pipeline import Foreseen, Pipeline
+
+Item = TypeVar("Item")
+Result = TypeVar("Result")
+
+_WAITING_FOR_EACH: Final = 16
+"""The maximum number of queued tasks per thread."""
+_WAITING_FOR_PIPELINE: Final = 2_000
+"""The maximum number of tasks queued for the pipeline. Half of them keep it busy while a listing page is fetched."""
+
+
+class Workers:
+    def __init__(self, count: int) -> None:
+        self._count = count
+        self._files = ThreadPoolExecutor(count, "files")
+        self._parts = ThreadPoolExecutor(count, "parts")
+        self._piped = ThreadPoolExecutor(1, "pipeline")
+
+    def close(self) -> None:
+        """Wait for the work in progress, and end the threads."""
+        for pool in (self._files, self._piped, self._parts):
+            pool.shutdown()
+
+    def parts(self, work: Callable[[Item], Result], items: Iterable[Item]) -> list[Result]:
+        """Apply `work` to the items concurrently and return the results in order. A failure cancels pending items."""
+        futures = [self._parts.submit(work, item) for item in items]
+        try:
+            for future in futures:
+                future.result()
+        except BaseException:
+            for future in futures:
+                future.cancel()
+            wait(futures)
+            raise
+        return [future.result() for future in futures]
+
+    def in_order(self, work: Callable[[Item], Result], items: Iterable[Item], *, ahead: int) -> Iterator[Result]:
+        """Apply `work` concurrently and yield the results in order, with at most `ahead` items in memory."""
+        running: deque[Future[Result]] = deque()
+        for item in items:
+            running.append(self._parts.submit(work, item))
+            if len(running) >= ahead:
+                yield running.popleft().result()
+        while running:
+            yield running.popleft().result()
+
+    def run(self, tasks: Iterable[Callable[[], None]]) -> None:
+        """Run file tasks concurrently. Each task reports its own result, and an exception aborts the whole run."""
+        pipeline = Pipeline(self._count)
+        given_up = threading.Event()
+        backlog = _Backlog(self._files, self._count, self._count * _WAITING_FOR_EACH, given_up)
+        piped = _Backlog(self._piped, 1, _WAITING_FOR_PIPELINE, given_up, when_empty=pipeline.finish)
+        try:
+            try:
+                for task in tasks:
+                    if isinstance(task, Foreseen) and pipeline.takes():
+                        piped.add(partial(pipeline.add, task))
+                    else:
+                        backlog.add(task)
+                    if given_up.is_set():
+                        break
+            except BaseException:
+                given_up.set()
+                raise
+            finally:
+                backlog.close()
+                piped.close()
+            for thread in as_completed([*backlog.threads, *piped.threads]):
+                thread.result()
+        finally:
+            given_up.set()
+
+
+class _Backlog:
+    """A bounded queue of tasks for a thread pool.
+
+    A blocked producer is woken once for many tasks, because a future per task would add 10% to the cost of a small
+    file.
+    """
+
+    def __init__(
+        self,
+        pool: ThreadPoolExecutor,
+        count: int,
+        most: int,
+        given_up: threading.Event,
+        *,
+        when_empty: Callable[[], None] = lambda: None,
+    ) -> None:
+        """Create a queue of up to `most` tasks for `count` threads. No task starts after `given_up` is set."""
+        self._pool = pool
+        self._count = count
+        self._most = most
+        self._given_up = given_up
+        self._when_empty = when_empty
+        self._tasks: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        self._has_room = threading.Event()
+        self.threads: list[Future[None]] = []
+
+    def add(self, task: Callable[[], None]) -> None:
+        """Queue a task, blocking while the queue is full."""
+        if len(self.threads) < self._count:
+            self.threads.append(self._pool.submit(self._work))
+        self._tasks.put(task)
+        if self._tasks.qsize() >= self._most:
+            self._has_room.clear()
+            if not self._is_short() and not self._given_up.is_set():  # either may have come before it was cleared
+                self._has_room.wait()
+
+    def close(self) -> None:
+        for _ in self.threads:
+            self._tasks.put(None)
+
+    def _work(self) -> None:
+        """Run tasks until the queue is closed and empty, or the run is aborted."""
+        try:
+            while (task := self._next()) is not None and not self._given_up.is_set():
+                if not self._has_room.is_set() and self._is_short():
+                    self._has_room.set()
+                task()
+            if not self._given_up.is_set():
+                self._when_empty()
+        except BaseException:
+            self._given_up.set()
+            raise
+        finally:
+            self._has_room.set()
+
+    def _next(self) -> Callable[[], None] | None:
+        if self._tasks.empty() and not self._given_up.is_set():
+            self._when_empty()
+        return self._tasks.get()
+
+    def _is_short(self) -> bool:
+        return self._tasks.qsize() <= self._most // 2

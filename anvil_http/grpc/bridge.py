@@ -1,0 +1,194 @@
+"""Dispatches gRPC calls on the shared port to Anvil's servicers, or proxies them to grpcio's server.
+
+That server listens on a Unix socket, and messages are forwarded to it as bytes. Flow control works end to end: a client
+that stops reading blocks the server, and a server that stops reading exhausts the stream's window.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from typing import Any
+
+import grpc
+import grpc.aio
+from grpc._cython import cygrpc  # type: ignore[attr-defined]
+
+from anvil_http.errors import ClientGone
+from anvil_http.grpc.calls import HEAD, DirectCall, Servicers, end_call, known_method, method_of
+from anvil_http.grpc.messages import PartialMessages, RequestMessages
+from anvil_http.http2 import grpc_wire
+from anvil_http.http2.streams import Stream
+from anvil_http.limits import Limits
+
+logger = logging.getLogger(__name__)
+
+STATUS_SECONDS = 5.0
+"""The time to wait for a status after a failed write. On a Unix socket it arrives immediately or never."""
+_HEALTH_SERVICE = b"/grpc.health.v1.Health/"
+"""The path prefix of the health service, whose methods take exactly one message.
+
+The bridge enforces this, because grpc.aio leaves a call without a message open forever.
+"""
+_END_OF_REPLIES: Any = grpc.aio.EOF  # type: ignore[attr-defined]
+_WATCHES = frozenset(
+    {
+        b"/grpc.health.v1.Health/Watch",
+        b"/anvil.v1.WatchService/Watch",
+        b"/anvil.v1.PersonalDbService/WatchPersonalDb",
+        b"/authzed.api.v1.WatchService/Watch",
+    }
+)
+"""The watch methods, which run until they are cancelled and do not count as in-flight work."""
+
+
+class GrpcBridge:
+    """The `StreamHandler` that serves gRPC calls."""
+
+    def __init__(self, channel: grpc.aio.Channel, servicers: Servicers, limits: Limits) -> None:
+        self._channel = channel
+        self._servicers = servicers
+        self._limits = limits
+        self._calls: set[_Call | DirectCall] = set()
+        """The in-flight calls, excluding watches."""
+        self._watches: set[_Call | DirectCall] = set()
+        self._partial = PartialMessages(limits.grpc_partial_bytes)
+
+    def wants(self, stream: Stream) -> bool:
+        head = stream.head
+        return known_method(head) is not None or grpc_wire.is_call(head.method, head.query, head.content_type)
+
+    async def handle(self, stream: Stream) -> None:
+        head = stream.head
+        method = known_method(head)
+        if method is None and not grpc_wire.speaks_proto(head.content_type):
+            stream.send_head([(b":status", b"415"), (b"content-length", b"0")], end=True)
+            return
+        calls, most = self._calls, self._limits.grpc_calls
+        if head.raw_path in _WATCHES:
+            calls, most = self._watches, self._limits.grpc_watches
+            stream.lasts()
+        try:
+            if len(calls) >= most:
+                raise grpc_wire.GrpcRefusal(
+                    grpc_wire.RESOURCE_EXHAUSTED, f"{most} calls are in flight; try again later"
+                )
+            if method is None:
+                call = await self._call(stream)
+            else:
+                call = DirectCall(stream, method, self._limits, self._partial)
+            calls.add(call)
+            try:
+                await call.run()
+            finally:
+                calls.discard(call)
+        except grpc_wire.GrpcRefusal as refusal:
+            with contextlib.suppress(ClientGone):
+                await end_call(stream, grpc_wire.status_trailers(refusal.code, refusal.details))
+        except ClientGone:
+            logger.debug("gRPC call ended after the client disconnected")
+        except Exception:
+            logger.exception("Forwarding a gRPC call failed")
+            with contextlib.suppress(ClientGone):
+                await end_call(stream, grpc_wire.status_trailers(grpc_wire.INTERNAL, "internal error"))
+
+    async def _call(self, stream: Stream) -> _Call | DirectCall:
+        handler = await self._servicers.find(stream.head.raw_path.decode("latin-1"))
+        if handler is None:
+            return _Call(stream, self._channel, self._limits, self._partial)
+        return DirectCall(stream, method_of(stream, handler), self._limits, self._partial)
+
+    def end_watches(self) -> None:
+        """End all watches with UNAVAILABLE, so that their clients reconnect to another node."""
+        for call in list(self._watches):
+            call.refuse(grpc_wire.GrpcRefusal(grpc_wire.UNAVAILABLE, "the node is draining"))
+
+
+class _Call:
+    """A call proxied to grpcio's server.
+
+    One task forwards requests and another forwards responses; the first to detect the end cancels the other.
+    """
+
+    def __init__(self, stream: Stream, channel: grpc.aio.Channel, limits: Limits, partial: PartialMessages) -> None:
+        self._stream = stream
+        self._limits = limits
+        self._partial = partial
+        self._refusal: grpc_wire.GrpcRefusal | None = None
+        head = stream.head
+        identity: Any = None
+        method: Any = channel.stream_stream(head.raw_path.decode("latin-1"), identity, identity)
+        self._call: Any = method(
+            metadata=grpc_wire.call_metadata(head.all_headers, stream.client_address, stream.scheme),
+            timeout=grpc_wire.find_timeout(head.headers),
+        )
+
+    async def run(self) -> None:
+        requests = asyncio.ensure_future(self._move_requests())
+        try:
+            await self._move_replies()
+        finally:
+            requests.cancel()
+            self._call.cancel()
+            with contextlib.suppress(asyncio.CancelledError):
+                await requests
+
+    def refuse(self, refusal: grpc_wire.GrpcRefusal) -> None:
+        """Cancel the call and end it with the status of `refusal`."""
+        self._refusal = refusal
+        self._call.cancel()
+
+    async def _move_requests(self) -> None:
+        stream, call = self._stream, self._call
+        try:
+            await call.wait_for_connection()
+            with contextlib.closing(RequestMessages(stream, self._limits, self._partial)) as messages:
+                if stream.head.raw_path.startswith(_HEALTH_SERVICE):
+                    await self._forward(await messages.single())
+                while (message := await messages.next()) is not None:
+                    await self._forward(message)
+            await call.done_writing()
+            await stream.wait_gone()
+        except grpc_wire.GrpcRefusal as refusal:
+            self.refuse(refusal)
+        except (ClientGone, asyncio.CancelledError):
+            call.cancel()
+        except (grpc.aio.AioRpcError, asyncio.InvalidStateError, cygrpc.InternalError):
+            await self._expect_status()
+        else:
+            if stream.gone:
+                call.cancel()
+
+    async def _forward(self, message: grpc_wire.Message) -> None:
+        # Not `call.write()`: where the server has answered before it has read everything, that replaces
+        # the server's status by INTERNAL (https://github.com/grpc/grpc/issues/36066).
+        await self._call._cython_call.send_serialized_message(bytes(grpc_wire.whole(message)))
+
+    async def _expect_status(self) -> None:
+        """Wait for the server's status after a failed write, and end the call with UNAVAILABLE if none arrives."""
+        try:
+            await asyncio.wait_for(asyncio.shield(self._call.code()), STATUS_SECONDS)
+        except TimeoutError:
+            self._refusal = grpc_wire.GrpcRefusal(grpc_wire.UNAVAILABLE, "the gRPC server of this node is not running")
+            self._call.cancel()
+
+    async def _move_replies(self) -> None:
+        stream, call = self._stream, self._call
+        try:
+            initial = await call.initial_metadata()
+            if not call.done():
+                stream.send_head([*HEAD, *grpc_wire.encode_metadata(initial)])
+            while (message := await call.read()) is not _END_OF_REPLIES:
+                await stream.write(grpc_wire.frame_message(message))
+            code, details, trailing = await call.code(), await call.details(), await call.trailing_metadata()
+        except grpc.aio.AioRpcError as error:
+            code, details, trailing = error.code(), error.details(), error.trailing_metadata()
+        except asyncio.CancelledError:
+            if self._refusal is not None:
+                raise self._refusal from None
+            if stream.gone:
+                return
+            raise
+        trailers = grpc_wire.status_trailers(code.value[0], details or "")
+        await end_call(stream, [*trailers, *grpc_wire.encode_metadata(trailing or ())])

@@ -1,0 +1,342 @@
+"""Runs gRPC servicers directly on HTTP/2 streams.
+
+Proxying each call through a grpcio client and server, as `bridge.py` does for health and reflection, would cost
+several times as much CPU time. Servicers and interceptors see the same interface either way.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import logging
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass
+from types import CoroutineType
+from typing import Any, Final, NamedTuple, NoReturn
+
+import grpc
+import grpc.aio
+
+from anvil_http.errors import ClientGone
+from anvil_http.grpc.messages import PartialMessages, RequestMessages
+from anvil_http.http2 import grpc_wire
+from anvil_http.http2.hpack_encoder import literals
+from anvil_http.http2.request_head import REQUEST_ID, RequestHead
+from anvil_http.http2.streams import COPIED_BYTES, Stream
+from anvil_http.limits import Limits
+from dataplane.native.zero_copy import LongMessage, takes_pieces
+
+logger = logging.getLogger(__name__)
+
+HEAD: Final = [(b":status", b"200"), (b"content-type", b"application/grpc")]
+_HEAD: Final = literals(HEAD)
+_SUCCEEDED: Final = literals(grpc_wire.status_trailers(0, ""))
+_REQUEST_ID: Final = REQUEST_ID.decode()
+_ACCEPTED_ENCODING: Final = (b"grpc-accept-encoding", b"identity")
+_OF_PROXIES: Final = (b"x-forwarded-for", b"x-forwarded-proto", b"forwarded", b"via")
+_METHOD: Final = "gRPC method"
+
+
+@dataclass(frozen=True, slots=True)
+class _Details:
+    """An implementation of `grpc.HandlerCallDetails`, used to look up handlers and interceptors."""
+
+    method: str
+    invocation_metadata: Sequence[tuple[str, str | bytes]] = ()
+
+
+class Servicers:
+    """A registry of servicers that replaces `grpc.aio.Server` in the generated `add_..._to_server` functions."""
+
+    def __init__(self, interceptors: Sequence[grpc.aio.ServerInterceptor[Any, Any]]) -> None:
+        self._services: list[Any] = []
+        self._found: dict[str, Any] = {}
+        self._take: Any = self._look_up
+        for interceptor in reversed(interceptors):
+            self._take = functools.partial(interceptor.intercept_service, self._take)
+
+    def add_generic_rpc_handlers(self, handlers: Iterable[Any]) -> None:
+        self._services.extend(handlers)
+
+    def add_registered_method_handlers(self, service: str, handlers: Any) -> None:
+        """Do nothing, because generated code also passes the same handlers to `add_generic_rpc_handlers`."""
+
+    async def find(self, path: str) -> Any:
+        """Return the method's `grpc.RpcMethodHandler`, wrapped in all interceptors, or None if it is unknown."""
+        handler = self._found.get(path)
+        if handler is None:
+            handler = await self._take(_Details(path))
+            if handler is not None:
+                self._found[path] = handler
+        return handler
+
+    async def _look_up(self, details: Any) -> Any:
+        found = (service.service(details) for service in self._services)
+        return next((handler for handler in found if handler is not None), None)
+
+
+async def end_call(stream: Stream, trailers: grpc_wire.Headers) -> None:
+    if stream.reply_ended and not stream.gone:
+        return  # the deadline passed while the answer left
+    if stream.reply_begun:
+        await stream.send_trailers(trailers)
+    else:
+        stream.send_head([*HEAD, _ACCEPTED_ENCODING, *trailers], end=True)
+
+
+class Context:
+    """The subset of `grpc.aio.ServicerContext` that the servicers and interceptors use."""
+
+    def __init__(self, call: DirectCall, metadata: Sequence[tuple[str, str | bytes]], kept: dict[str, Any]) -> None:
+        self._call = call
+        self.write = call.send
+        self._metadata = metadata
+        self.kept = kept
+        """A cache of values that servicers derive from the metadata.
+
+        It is shared by calls whose metadata differs only in the request id.
+        """
+        self._code: grpc.StatusCode | None = None
+        self._details = ""
+        self.trailing: Iterable[tuple[str, str | bytes]] = ()
+
+    def invocation_metadata(self) -> Sequence[tuple[str, str | bytes]]:
+        return self._metadata
+
+    def code(self) -> grpc.StatusCode | None:
+        return self._code
+
+    def details(self) -> str:
+        return self._details
+
+    def set_code(self, code: grpc.StatusCode) -> None:
+        self._code = code
+
+    def set_details(self, details: str) -> None:
+        self._details = details
+
+    def set_trailing_metadata(self, metadata: Iterable[tuple[str, str | bytes]]) -> None:
+        self.trailing = metadata
+
+    async def send_initial_metadata(self, metadata: Iterable[tuple[str, str | bytes]]) -> None:
+        self._call.send_head(metadata)
+
+    def write_last(self, reply: Any) -> Awaitable[None]:
+        """Write the final response message, together with the trailers if possible."""
+        return self._call.send(reply, last=True)
+
+    async def abort(
+        self, code: grpc.StatusCode, details: str = "", trailing_metadata: Iterable[tuple[str, str | bytes]] = ()
+    ) -> NoReturn:
+        self._code, self._details = code, details
+        self.trailing = trailing_metadata or self.trailing
+        raise grpc.aio.AbortError("Locally aborted.")
+
+
+class _Requests:
+    """An async iterator over the decoded request messages of a call."""
+
+    def __init__(
+        self, messages: RequestMessages, decode: Callable[[grpc_wire.Message], Any] | None, call: DirectCall
+    ) -> None:
+        self._messages = messages
+        self._decode = decode
+        self._call = call
+
+    def __aiter__(self) -> _Requests:
+        return self
+
+    async def __anext__(self) -> Any:
+        try:
+            message = await self._messages.next()
+        except grpc_wire.GrpcRefusal as refusal:
+            self._call.end(refusal)
+        except ClientGone:
+            raise asyncio.CancelledError from None
+        if message is None:
+            raise StopAsyncIteration
+        return message if self._decode is None else self._decode(message)
+
+
+class Method(NamedTuple):
+    """The handler and parsed metadata that are shared by calls with identical request headers."""
+
+    behaviour: Callable[[Any, Context], Any]
+    decode: Callable[[grpc_wire.Message], Any] | None
+    encode: Callable[[Any], bytes] | None
+    many: bool
+    """Whether the method takes a stream of requests."""
+    streams: bool
+    """Whether the method returns a stream of responses."""
+    in_pieces: bool
+    """Whether the deserializer accepts a large message as the separate buffers in which it arrived."""
+    proxied: bool
+    timeout_seconds: float | None
+    metadata: tuple[tuple[str, str | bytes], ...]
+
+
+def known_method(head: RequestHead) -> Method | None:
+    """Return the method cached by an earlier call with the same headers on this connection, if any."""
+    return head.kept.get(_METHOD)
+
+
+def method_of(stream: Stream, handler: Any) -> Method:
+    head = stream.head
+    metadata = tuple(grpc_wire.call_metadata(head.headers, stream.client_address, stream.scheme))
+    method = head.kept[_METHOD] = Method(
+        behaviour=handler.unary_unary or handler.unary_stream or handler.stream_unary or handler.stream_stream,
+        decode=handler.request_deserializer,
+        encode=handler.response_serializer,
+        many=handler.request_streaming,
+        streams=handler.response_streaming,
+        in_pieces=takes_pieces(handler.request_deserializer),
+        proxied=any(name in _OF_PROXIES for name, _ in head.headers),
+        timeout_seconds=grpc_wire.find_timeout(head.headers),
+        metadata=metadata,
+    )
+    return method
+
+
+class DirectCall:
+    """A gRPC call that runs in its stream's task. `run` returns once it has responded or the client has gone."""
+
+    def __init__(self, stream: Stream, method: Method, limits: Limits, partial: PartialMessages) -> None:
+        self._stream = stream
+        self._method = method
+        metadata = method.metadata
+        self._limits = limits
+        self._messages = RequestMessages(stream, limits, partial, in_pieces=method.in_pieces)
+        self._refusal: grpc_wire.GrpcRefusal | None = None
+        self._last: tuple[bytes, bytes | memoryview] | None = None
+        """The final message, as a short prefix and a payload, which is held back to be sent with the trailers."""
+        self._cancelled = False
+        if request_id := stream.head.request_id:
+            metadata = (*metadata, (_REQUEST_ID, request_id.decode()))
+        self._metadata = metadata
+
+    async def run(self) -> None:
+        self._stream.when_lost = self._cancel
+        try:
+            if self._method.timeout_seconds is None:
+                await self._answer()
+            else:
+                async with asyncio.timeout(self._method.timeout_seconds):
+                    await self._answer()
+        except TimeoutError:
+            raise grpc_wire.GrpcRefusal(grpc_wire.DEADLINE_EXCEEDED, "Deadline Exceeded") from None
+        except asyncio.CancelledError:
+            if self._cancelled:
+                self._stream.task.uncancel()
+            if self._refusal is not None:
+                raise self._refusal from None
+            if not self._stream.gone:
+                raise
+        finally:
+            self._stream.when_lost = None
+
+    def _cancel(self) -> None:
+        """Cancel the call's task, unless that task ended the stream itself and is about to finish."""
+        if not self._cancelled and self._stream.task is not asyncio.current_task():
+            self._cancelled = True
+            self._stream.task.cancel()
+
+    def refuse(self, refusal: grpc_wire.GrpcRefusal) -> None:
+        """Cancel the call and end it with the status of `refusal`."""
+        self._refusal = refusal
+        self._cancel()
+
+    def end(self, refusal: grpc_wire.GrpcRefusal) -> NoReturn:
+        """End the call with the status of `refusal` from within its servicer.
+
+        This raises CancelledError, because the servicer would handle an ordinary exception as its own.
+        """
+        self._refusal = refusal
+        raise asyncio.CancelledError
+
+    # -- the reply -----------------------------------------------------------------------------------------------
+
+    async def _answer(self) -> None:
+        stream = self._stream
+        # Nothing of this call refers to it but servicers: what they have read and written is freed when they are done,
+        # not when garbage is collected.
+        context = Context(self, self._metadata, stream.head.kept)
+        try:
+            asked = _Requests(self._messages, self._method.decode, self) if self._method.many else await self._request()
+            replies = self._method.behaviour(asked, context)
+            if not self._method.streams:
+                self._last = self._encoded(await replies)
+            elif isinstance(replies, CoroutineType):  # written with context.write()
+                await replies
+            else:
+                await self._send_all(replies)
+        except grpc.aio.AbortError:
+            pass
+        except (ClientGone, grpc_wire.GrpcRefusal):
+            raise
+        except Exception as error:
+            logger.exception("A gRPC method failed", extra={"method": stream.head.raw_path.decode("latin-1")})
+            context.set_code(context.code() or grpc.StatusCode.UNKNOWN)
+            context.set_details(context.details() or f"Unexpected {type(error)}")
+        finally:
+            self._messages.close()
+        code, trailing = context.code(), grpc_wire.encode_metadata(context.trailing)
+        if self._last is not None and code in (None, grpc.StatusCode.OK):
+            if not self._method.proxied:
+                stream.served()
+            if not context.details() and stream.answer(_HEAD, *self._last, _SUCCEEDED + literals(trailing)):
+                return
+            if not stream.reply_begun:
+                stream.send_head(_HEAD)
+            await stream.write_with_head(*self._last)
+        status = grpc_wire.status_trailers((code or grpc.StatusCode.OK).value[0], context.details())
+        await end_call(stream, [*status, *trailing])
+
+    async def _request(self) -> Any:
+        """Read and decode the request of a method that takes a single message."""
+        message, decode = await self._messages.single(), self._method.decode
+        return message if decode is None else decode(message)
+
+    async def _send_all(self, replies: AsyncGenerator[Any, None]) -> None:
+        async with contextlib.aclosing(replies):
+            async for reply in replies:
+                await self.send(reply)
+
+    def send_head(self, metadata: Iterable[tuple[str, str | bytes]]) -> None:
+        self._stream.send_head([*HEAD, *grpc_wire.encode_metadata(metadata)])
+
+    async def send(self, reply: Any, *, last: bool = False) -> None:
+        """Send a response message, waiting while the client is not reading.
+
+        A large `last` message also waits, because its servicer accounts for the memory until it has been sent.
+        """
+        stream = self._stream
+        head, data = self._encoded(reply)
+        if last and (not data or stream.takes(head, data)):
+            self._last = head, data
+            return
+        try:
+            if not stream.reply_begun:
+                stream.send_head(_HEAD)
+            await stream.write_with_head(head, data)
+        except ClientGone:
+            raise asyncio.CancelledError from None
+
+    def _encoded(self, reply: Any) -> tuple[bytes, bytes | memoryview]:
+        """Serialize and frame a message as two buffers. The second is a large message's uncopied payload, or empty."""
+        if isinstance(reply, LongMessage):
+            head, data = reply
+        else:
+            encode = self._method.encode
+            head, data = reply if encode is None else encode(reply), b""
+        size, most = len(head) + len(data), self._limits.grpc_message_bytes
+        if size > most:
+            self.end(
+                grpc_wire.GrpcRefusal(
+                    grpc_wire.RESOURCE_EXHAUSTED, f"the reply has {size} bytes, at most {most} are allowed"
+                )
+            )
+        prefix = grpc_wire.message_head(size)
+        if size < COPIED_BYTES:
+            return prefix + head + data, b""
+        return (prefix + head, data) if data else (prefix, head)

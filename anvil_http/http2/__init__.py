@@ -1,0 +1,1 @@
+"""The HTTP/2 server: frames, header compression, flow control and streams."""

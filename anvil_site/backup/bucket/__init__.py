@@ -1,0 +1,1 @@
+"""Restores a single bucket from a backup into an existing deployment."""

@@ -1,0 +1,205 @@
+"""Restores a single bucket into a live cluster, with all versions of each key that is currently absent.
+
+The backup's rows are first loaded into temporary tables. Each batch of keys then becomes visible in one transaction, so
+an interrupted restore can be resumed by running the same command again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+from uuid import UUID
+
+from django.db import transaction
+
+from anvil_site.backup.blob_files import read_blob
+from anvil_site.backup.bucket import objects
+from anvil_site.backup.bucket.grantees import doubtful_grants
+from anvil_site.backup.bucket.objects import BLOBS, PARTS, SORT_OUT, VERSIONS, Report
+from anvil_site.backup.bucket.rows import BUCKET, DOCUMENT, TENANT, BucketRequest, SavedBucket, destination
+from anvil_site.backup.bucket.rules import BucketRules
+from anvil_site.backup.deployment import Deployment
+from anvil_site.backup.manifest import Manifest
+from anvil_site.backup.progress import Progress
+from anvil_site.backup.restore import all_stores, require_fit, require_intact
+from anvil_site.backup.saved_tables import SavedTables
+from anvil_site.backup.snapshot import Connection, connected, take_time
+from anvil_site.backup.tables import load
+from anvil_site.backup.targets.base import BackupFailed, DamagedFile, Target
+from anvil_site.configuration.options import Options
+from anvil_site.databases.db_router import REGIONAL_ALIAS
+from anvil_site.databases.in_thread import in_thread
+from anvil_site.node.database_access import urls_by_alias
+from anvil_site.node.engine import Engine, buckets_in, write_settings
+from anvil_site.node.processes.running_node import RunningNode
+from control.directory.lookups import load_bucket
+from control.services import audit
+from dataplane.contracts.values import BlobRecord, BucketRecord
+from dataplane.crypto.envelope import Envelope
+from dataplane.crypto.keys import KeyRing
+from dataplane.errors import StorageQuotaExceeded
+from dataplane.metadata.database.tables import (
+    BLOB,
+    BUCKET_STATE,
+    OBJECT_VERSION,
+    PERSONALDB_GROUP,
+    TEXT_INDEX,
+    VERSION_PART,
+)
+from dataplane.metadata.journal.usage_rows import UsageRows
+from dataplane.metadata.models import PersonalDbGroupRow, TextIndexRow
+from dataplane.shards.blob_ids import new_blob_id
+from dataplane.shards.coded_content import write_content
+from dataplane.usage.quotas import QuotaKeeper
+
+_ATTEMPTS: Final = 5
+_NEEDED: Final = (
+    BUCKET,
+    DOCUMENT,
+    TENANT,
+    BUCKET_STATE,
+    OBJECT_VERSION,
+    VERSION_PART,
+    BLOB,
+    PERSONALDB_GROUP,
+    TEXT_INDEX,
+)
+
+
+class BucketRestore:
+    def __init__(
+        self,
+        options: Options,
+        node: RunningNode,
+        target: Target,
+        manifest: Manifest,
+        progress: Progress,
+        *,
+        report: Report,
+    ) -> None:
+        self._options = options
+        self._node = node
+        self._target = target
+        self._manifest = manifest
+        self._tables = SavedTables(target, manifest, Envelope(KeyRing(*options.secret_keys)))
+        self._progress = progress
+        self._report = report
+        self._settings = write_settings(options)
+
+    async def run(self, request: BucketRequest) -> None:
+        """Restore the keys that the destination lacks. May raise `BackupFailed`, `ShardFailure` or `DomainError`."""
+        with connected(urls_by_alias(self._options)[REGIONAL_ALIAS]) as connection:
+            await asyncio.to_thread(_require_session, connection)
+            saved, bucket, rules = await in_thread(self._prepare, request)
+            await asyncio.to_thread(self._load, connection, saved.id, bucket.id)
+            await asyncio.to_thread(rules.apply_to_all, connection, self._report)
+            for notice in await in_thread(doubtful_grants, connection, self._tables, saved, bucket.id):
+                self._report.say(notice)
+            async with all_stores(self._options, self._node) as engine:
+                quotas = QuotaKeeper(UsageRows(engine.metadata.pool), buckets_in(self._options.region))
+                _, versions, size = await asyncio.to_thread(objects.totals, connection)
+                try:
+                    async with quotas.room(bucket, objects=versions, size=size) as room:
+                        room.give_back()
+                    await in_thread(self._record, request, bucket, versions)
+                    await self._restore_keys(connection, bucket, rules, engine, quotas)
+                except StorageQuotaExceeded as error:
+                    raise BackupFailed(f"{error} Raise the quota and run the command again.") from error
+        await in_thread(self._report_other_rows, saved, bucket)
+
+    def _prepare(self, request: BucketRequest) -> tuple[SavedBucket, BucketRecord, BucketRules]:
+        require_fit(self._options, self._manifest)
+        needed = [table for table in self._manifest.tables if table["table"] in _NEEDED]
+        require_intact(self._target, self._manifest, needed)
+        is_from_here = Deployment.of(self._options).is_maker_of(self._target, self._manifest.id)
+        saved = SavedBucket.read(self._tables, request.bucket, self._manifest.region, is_from_here=is_from_here)
+        bucket = destination(self._options, saved, request, self._report.say)
+        record = load_bucket(bucket.name)
+        if record is None or record.id != bucket.pk:
+            raise BackupFailed("the bucket was deleted while it was restored")
+        return saved, record, BucketRules(saved, bucket, ignore_new_defaults=request.ignore_new_defaults)
+
+    def _load(self, connection: Connection, old_id: int, bucket_id: int) -> None:
+        take_time(connection)
+        for name, table, text in (
+            (VERSIONS, OBJECT_VERSION, self._tables.lines(OBJECT_VERSION, bucket_id=str(old_id))),
+            (PARTS, VERSION_PART, self._tables.lines(VERSION_PART)),
+            (BLOBS, BLOB, self._tables.lines(BLOB)),
+        ):
+            connection.execute(f"CREATE TEMPORARY TABLE {name} (LIKE {table} INCLUDING DEFAULTS)")
+            load(connection, name, self._tables.columns(table), (line + b"\n" for line in text))
+        self._report.behind_marker = objects.count_behind_marker(connection, bucket_id)
+        for change in SORT_OUT:
+            connection.execute(change, {"bucket_id": bucket_id})
+        connection.commit()
+
+    def _record(self, request: BucketRequest, bucket: BucketRecord, versions: int) -> None:
+        """Write the audit entry before the first object, so that an interrupted restore has one too."""
+        details = {
+            "backup": self._manifest.id,
+            "place": str(self._target),
+            "bucket": request.bucket,
+            "versions": versions,
+            "allow_recreated_tenant": request.allow_recreated_tenant,
+            "ignore_new_defaults": request.ignore_new_defaults,
+        }
+        with transaction.atomic():
+            audit.record(request.origin, "backup.restore_bucket", bucket.name, tenant=bucket.tenant_name, after=details)
+
+    async def _restore_keys(
+        self, connection: Connection, bucket: BucketRecord, rules: BucketRules, engine: Engine, quotas: QuotaKeeper
+    ) -> None:
+        after = ""
+        while keys := await asyncio.to_thread(objects.next_keys, connection, after):
+            await asyncio.to_thread(rules.apply_to_keys, connection, keys, self._report)
+            _, versions, size = await asyncio.to_thread(objects.totals, connection, keys)
+            async with quotas.room(bucket, objects=versions, size=size):
+                await self._put(connection, keys, bucket.id, engine)
+            self._report.keys += (await asyncio.to_thread(objects.totals, connection, keys))[0]
+            after = keys[-1]
+
+    async def _put(self, connection: Connection, keys: Sequence[str], bucket_id: int, engine: Engine) -> None:
+        written: dict[UUID, BlobRecord] = {}
+        for _ in range(_ATTEMPTS):
+            _, missing = await asyncio.to_thread(objects.blobs_of, connection, keys)
+            for blob in (blob for blob in missing if blob.id not in written):
+                try:
+                    written[blob.id] = await self._write(blob, engine)
+                except DamagedFile as damage:
+                    arguments = (connection, keys, blob.id, str(damage), self._report)
+                    await asyncio.to_thread(objects.leave_out_blob, *arguments)
+            needed, missing = await asyncio.to_thread(objects.blobs_of, connection, keys)
+            new = [written[blob.id] for blob in missing if blob.id in written]
+            if await asyncio.to_thread(objects.commit, connection, keys, bucket_id, needed, new):
+                return
+        raise BackupFailed(f"the content of {keys[0]!r} is deleted again and again while it is restored")
+
+    async def _write(self, blob: BlobRecord, engine: Engine) -> BlobRecord:
+        """Write a blob's shards under a new id, because its old shards may be in the process of being deleted."""
+        blob = replace(blob, coded_as=new_blob_id())
+        written = await write_content(engine.transport, blob, read_blob(self._target, blob), self._settings)
+        self._progress.blobs += 1
+        self._progress.bytes += blob.size
+        return written
+
+    def _report_other_rows(self, saved: SavedBucket, bucket: BucketRecord) -> None:
+        """Report the PersonalDB groups and the text index that the bucket had in the backup and now lacks."""
+        groups = PersonalDbGroupRow.objects.filter(bucket_id=bucket.id)
+        for group in self._tables.rows(PERSONALDB_GROUP, bucket_id=str(saved.id)):
+            if not groups.filter(name=group["name"]).exists():
+                self._report.omit(f"The PersonalDB group {group['name']!r}", "only a full restore brings groups back")
+        had_index = bool(list(self._tables.lines(TEXT_INDEX, bucket_id=str(saved.id))))
+        if had_index and not TextIndexRow.objects.filter(bucket_id=bucket.id).exists():
+            self._report.say("The bucket had a text index. Create it again with `anvil index create`.")
+
+
+def _require_session(connection: Connection) -> None:
+    if connection.execute("SELECT pg_backend_pid()").fetchone() != (connection.info.backend_pid,):
+        raise BackupFailed(
+            "temporary tables need a session, and REGIONAL_DATABASE_URL leads to a connection pooler: name "
+            "PostgreSQL itself in it for this command"
+        )
+    connection.execute("SET statement_timeout = 0")  # Several statements read all versions of the bucket.
+    connection.commit()

@@ -1,0 +1,1 @@
+"""Reads, writes and locks the folder or S3 bucket that holds the backups."""

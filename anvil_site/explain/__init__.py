@@ -1,0 +1,1 @@
+"""Explains access decisions for `anvil policy explain` and the console."""

@@ -1,0 +1,60 @@
+"""Locates the node that runs on this machine's STORAGE_PATH, for commands that query it."""
+
+from __future__ import annotations
+
+import os
+import urllib.request
+from collections.abc import Sequence
+from http.client import HTTPResponse
+from pathlib import Path
+
+from django.core.management.base import CommandError
+
+from anvil_site.configuration.option_definition import BadOptions
+from anvil_site.configuration.option_sources import load_options
+from anvil_site.node.drives.storage_lock import is_claimed
+from anvil_site.node.processes.running_node import RunningNode, read_running_node
+from anvil_site.node.state.primary_store import find_layout, survey_for_command
+from anvil_site.storage_layout import Layout, StorageError
+from control.management.output import FAILED, USAGE
+
+
+def open_directly(url: str, timeout_seconds: float) -> HTTPResponse:
+    """Send a GET to a node, ignoring the proxies that the environment names for outbound requests."""
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    response: HTTPResponse = opener.open(url, timeout=timeout_seconds)
+    return response
+
+
+def node_here() -> RunningNode:
+    """Return the description of the local node. Raise `CommandError` if it is not running."""
+    try:
+        paths = load_options(os.environ).storage_paths
+        layout = find_layout(paths)
+    except BadOptions as error:
+        raise CommandError(str(error), returncode=USAGE) from error
+    except StorageError as error:
+        raise CommandError(str(error), returncode=FAILED) from error
+    try:
+        return read_running_node(layout)
+    except (OSError, ValueError) as error:
+        raise CommandError(_why_not_served(paths, layout, error), returncode=FAILED) from error
+
+
+def _why_not_served(paths: Sequence[Path], layout: Layout, error: Exception) -> str:
+    """Explain whether the node is stopped or still starting, and list its lost stores without using a database."""
+    survey = survey_for_command(paths)
+    recorded = survey.record.stores if survey.record is not None else ()
+    lost = [survey.absence(store_id) for store_id in recorded if survey.path_of(store_id) is None]
+    stores = f" These stores are lost: {', '.join(lost)}." if lost else ""
+    if is_claimed(survey.paths):
+        return f"The node is starting, or recovering from the loss of a drive; try again in a moment.{stores}"
+    if isinstance(error, FileNotFoundError):
+        return f"No node runs on {layout.root}. Start it, or set STORAGE_PATH or ENV_FILE to that of your node.{stores}"
+    return f"No node runs on {layout.root}: {error}.{stores}"
+
+
+def local_url() -> str:
+    """Return the local URL of the node's API port. Raise `CommandError` if the node is not running."""
+    host, _, port = node_here().api_address.rpartition(":")
+    return f"http://{ {'0.0.0.0': '127.0.0.1', '[::]': '[::1]'}.get(host, host) }:{port}"  # noqa: S104

@@ -1,0 +1,36 @@
+"""Finds the lost stores for a command that must not depend on a running node."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+
+from anvil_site.configuration.options import Options
+from anvil_site.node.state.primary_store import find_layout
+from control.models import Store
+from control.services.topology.lost_stores import LostStore, down_nodes, loss_of, lost_store, recorded_loss
+from control.services.topology.store_faults import as_text
+from dataplane.contracts.values import StoreRecord, StoreState
+from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreProber, probe_store
+
+
+def find_lost_here(options: Options, local: Sequence[StoreRecord]) -> list[LostStore]:
+    """Return the lost stores of the region: `local` ones by a probe, the others as their nodes report them."""
+    prober = StoreProber(local, timeout_seconds=HANGING_SECONDS, probe=partial(probe_store, detect_frozen=False))
+    faults, paths = asyncio.run(prober.faults()), {store.number: store.path for store in local}
+    is_running = find_layout(options.storage_paths).running_node.exists()
+    rows = Store.objects.select_related("node").filter(region__name=options.region).exclude(state=StoreState.REMOVED)
+    found, down = [], down_nodes()
+    for row in rows.order_by("number"):
+        if row.number not in paths:
+            lost = loss_of(row, down)
+        elif (fault := faults.get(row.number)) is not None:
+            lost = replace(lost_store(row, fault.reason.value, fault.detail), path=as_text(paths[row.number]))
+        else:
+            # Only the node's own probe detects a frozen file system.
+            lost = recorded_loss(row) if is_running and row.fault == FaultReason.HANGING else None
+        if lost is not None:
+            found.append(lost)
+    return found

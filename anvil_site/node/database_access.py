@@ -1,0 +1,169 @@
+"""Connects commands to the configured database URLs, or to the embedded database in STORAGE_PATH.
+
+A running node's embedded database is reused. Otherwise, the command starts it and stops it on exit. `cli.py` opens the
+databases this way before running a command; a node's own processes do not.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from anvil_site.configuration.option_sources import load_options
+from anvil_site.configuration.options import Options
+from anvil_site.databases.database_urls import django_database, to_writable
+from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, URL_VARIABLES
+from anvil_site.databases.mirrors.status import read_database_status
+from anvil_site.databases.postgres import (
+    GLOBAL_DATABASE,
+    REGIONAL_DATABASE,
+    running_socket_dir,
+    socket_url,
+)
+from anvil_site.node.state.primary_store import find_layout
+from anvil_site.storage_layout import Layout
+
+if TYPE_CHECKING:
+    from control.deployment import Deployment
+    from control.explanations import AccessQuestion, Explanation
+    from gossip.view import View
+
+LOOK_SECONDS = 1.0
+"""The timeout for fetching the cluster membership from the steward, which has it in memory."""
+
+
+class NothingThere(Exception):
+    """No node has ever run on the storage path. The message is intended for the operator."""
+
+
+def open_databases(options: Options, *, may_make: bool = False) -> Options:
+    """Export the database URLs and secrets to the environment for Django's settings, and return the updated options.
+
+    If there is no embedded database, create one if `may_make` is set, and otherwise raise `NothingThere`. May also
+    raise `BadOptions`, `StorageError` or `EmbeddedPostgresError`. Call this from the main thread, before
+    `django.setup()`.
+    """
+    if not options.embedded_database:
+        os.environ.update(_urls_by_variable(options))
+        return options
+    layout = find_layout(options.storage_paths)
+    socket_dir = running_socket_dir(layout.postgres)
+    if socket_dir is None:
+        layout, socket_dir = _run_database(options, may_make=may_make)
+    return use_embedded(layout, socket_url(socket_dir, GLOBAL_DATABASE), socket_url(socket_dir, REGIONAL_DATABASE))
+
+
+def _run_database(options: Options, *, may_make: bool) -> tuple[Layout, Path]:
+    from anvil_site.node.state.command_database import is_unused, run_database  # noqa: PLC0415 - only without a node
+
+    if is_unused(options.storage_paths):
+        # An empty database answers every question, and wrongly where another path was meant.
+        root = options.storage_paths[0]
+        if not may_make:
+            named = "" if os.environ.get("STORAGE_PATH") else ", which is the default here"
+            raise NothingThere(
+                f"No node has served the storage path {root}{named}. Set STORAGE_PATH to that of your node, or start "
+                "a new node there with `anvil serve`."
+            )
+        sys.stderr.write(f"anvil: No node has served the storage path {root} yet: making its database.\n")
+    return run_database(options.storage_paths)
+
+
+def use_embedded(layout: Layout, global_url: str, regional_url: str) -> Options:
+    """Export the embedded databases' URLs and the generated secrets to the environment, and reload the options."""
+    from anvil_site.node.start.secret_files import ensure_secrets  # noqa: PLC0415 - needed in this mode only
+
+    given = load_options(os.environ)
+    files = ensure_secrets(layout)
+    if given.jwt_secret is None:
+        os.environ["JWT_SECRET_FILE"] = files["JWT_SECRET_FILE"]
+    if given.secret_encryption_key is None:
+        os.environ["ANVIL_SECRET_ENCRYPTION_KEY_FILE"] = files["ANVIL_SECRET_ENCRYPTION_KEY_FILE"]
+    os.environ["GLOBAL_DATABASE_URL"] = global_url
+    os.environ["REGIONAL_DATABASE_URL"] = regional_url
+    return load_options(os.environ)
+
+
+def urls_by_alias(options: Options) -> dict[str, str]:
+    if options.global_database_url is None or options.regional_database_url is None:
+        raise RuntimeError("the databases are not open: call open_databases first")
+    return {
+        GLOBAL_ALIAS: to_writable(options.global_database_url),
+        REGIONAL_ALIAS: to_writable(options.regional_database_url),
+    }
+
+
+def point_django_at(urls: Mapping[str, str]) -> None:
+    """Reconfigure Django's connections in a process that set up Django before the database URLs were known."""
+    from django.db import connections  # noqa: PLC0415
+
+    connections.close_all()
+    for alias, url in urls.items():
+        connections.settings[alias].update(django_database(url))
+
+
+def install_deployment(options: Options) -> None:
+    """Provide the control app with the server keys and regional services. Call this after `django.setup()`."""
+    from control import deployment  # noqa: PLC0415
+    from dataplane.metadata.database import slow_queries  # noqa: PLC0415
+
+    slow_queries.log_from(options.slow_query_seconds)
+
+    deployment.install_later(lambda: _deployment(options))
+
+
+def _deployment(options: Options) -> Deployment:
+    from control.deployment import Deployment, RegionalSide  # noqa: PLC0415
+    from dataplane.crypto.keys import KeyRing  # noqa: PLC0415
+    from dataplane.metadata.buckets.bucket_states import RegionalBucketStates  # noqa: PLC0415
+
+    layout, tell_nodes = find_layout(options.storage_paths), None
+    if options.cluster_secret is not None:
+        from anvil_site.node.cluster.invalidation_broadcast import teller  # noqa: PLC0415 - where there are others
+
+        tell_nodes = teller(layout)
+    current, keys = options.secret_keys
+    regional = RegionalSide(options.region, RegionalBucketStates(REGIONAL_ALIAS), _reports(options))
+    accountless = options.accountless_tenant
+
+    def explain(question: AccessQuestion) -> Explanation:
+        from anvil_site.explain import explanation  # noqa: PLC0415 - knows the whole S3 gateway
+
+        return explanation.explain(question, accountless=accountless, region=options.region)
+
+    return Deployment(
+        KeyRing(current, keys),
+        regional,
+        tell_nodes,
+        lambda: _members(layout),
+        explain=explain,
+        accountless_tenant=accountless,
+        database=lambda: read_database_status(layout),
+    )
+
+
+def _reports(options: Options) -> Callable[[Any], list[Any]]:
+    if options.regional_database_replica_url is None:
+        return list
+    from dataplane.metadata.database.replica import ReplicaReports  # noqa: PLC0415 - has models
+
+    return ReplicaReports(options.regional_database_replica_url).rows
+
+
+def _members(layout: Layout) -> View | None:
+    from anvil_site.node.cluster.membership_feed import feed_path, look  # noqa: PLC0415 - asked by few
+    from anvil_site.node.processes.running_node import read_running_node  # noqa: PLC0415
+
+    try:
+        node = read_running_node(layout)
+        return look(feed_path(node.socket_dir), LOOK_SECONDS) if node.cluster_addresses else None
+    except (OSError, ValueError):
+        return None
+
+
+def _urls_by_variable(options: Options) -> dict[str, str]:
+    urls = urls_by_alias(options)
+    return {URL_VARIABLES[alias]: url for alias, url in urls.items()}

@@ -1,0 +1,118 @@
+"""Probes the drives of a node every few seconds and reports those that have failed or recovered.
+
+An empty drive that is mounted in place of a store becomes that store. A hung drive does not delay the others.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Protocol
+
+from anvil_site.node.drives.drive_replacement import adopt_empty_drive, remember_mounts
+from anvil_site.storage_layout import Layout
+from dataplane.contracts.values import StoreRecord
+from dataplane.shards.durable_directory import sync_directory
+from dataplane.shards.identity import NotAStore, read_identity
+from dataplane.shards.layout import make_directories
+from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreFault, StoreProber, probe_store
+from dataplane.tasks.registry import PeriodicJob
+
+logger = logging.getLogger(__name__)
+
+EVERY_SECONDS = 4.0
+
+_WITHOUT_SHARDS = frozenset({FaultReason.MISSING, FaultReason.EMPTY, FaultReason.FOREIGN, FaultReason.DAMAGED})
+"""The faults after which the drive at the path may be a new, empty one."""
+
+
+class DriveEvents(Protocol):
+    """The receiver of drive events. A call that raises is retried after the next probe."""
+
+    async def faults_changed(self, faults: Mapping[int, StoreFault]) -> None:
+        """Handle a change in the current faults, given by store number. This is also called after the first probe."""
+
+    async def adopted(self, store: StoreRecord) -> None:
+        """Handle the replacement of the store's drive by an empty one."""
+
+    async def returned(self, possibly_empty: Sequence[int]) -> None:
+        """Handle stores that have recovered or passed their first probe.
+
+        `possibly_empty` lists the numbers of those that may have lost their shards.
+        """
+
+
+class DriveWatch:
+    def __init__(
+        self,
+        stores: Sequence[StoreRecord],
+        layout: Layout,
+        events: DriveEvents,
+        *,
+        hanging_seconds: float = HANGING_SECONDS,
+    ) -> None:
+        self._stores = {store.number: store for store in stores}
+        self._layout = layout
+        self._events = events
+        self._prober = StoreProber(stores, timeout_seconds=hanging_seconds, probe=self._probe)
+        self._faults: Mapping[int, StoreFault] = {}
+        self._reported: Mapping[int, StoreFault] | None = None
+        self._adopted: set[int] = set()
+        self._returned = set(self._stores)
+        self._possibly_empty: set[int] = set()
+
+    def periodic_job(self) -> PeriodicJob:
+        return PeriodicJob("watch-drives", self.run, EVERY_SECONDS)
+
+    async def run(self) -> None:
+        faults = await self._prober.faults()
+        self._note(faults)
+        if faults != self._reported:
+            self._reported = None  # A call that fails may have had a part of its effect.
+            await self._events.faults_changed(faults)
+            self._reported = faults
+        for number in sorted(self._adopted):
+            await self._events.adopted(self._stores[number])
+            self._adopted.discard(number)
+            self._returned.add(number)
+            self._possibly_empty.add(number)
+        if returned := self._returned - faults.keys():
+            await self._events.returned(sorted(returned & self._possibly_empty))
+            self._returned -= returned
+            self._possibly_empty -= returned
+        working = [Path(store.path) for number, store in self._stores.items() if number not in faults]
+        await asyncio.to_thread(remember_mounts, working, self._layout)
+
+    def _note(self, faults: Mapping[int, StoreFault]) -> None:
+        for number, store in self._stores.items():
+            fault, about = faults.get(number), {"store": number, "path": store.path}
+            if fault is not None:
+                self._returned.add(number)
+                if fault.reason in _WITHOUT_SHARDS:
+                    self._possibly_empty.add(number)
+                if fault != self._faults.get(number):
+                    logger.error("Store lost", extra={**about, "reason": fault.detail})
+            elif number in self._faults:
+                logger.info("Store is back", extra=about)
+        self._faults = faults
+
+    def _probe(self, store: StoreRecord) -> StoreFault | None:
+        """Probe the store, and make it usable again if that needs no operator. This runs in the store's thread."""
+        fault, path = probe_store(store), Path(store.path)
+        if fault is None:
+            return None
+        try:
+            if fault.reason is FaultReason.EMPTY and adopt_empty_drive(path, store.id, self._layout):
+                self._adopted.add(store.number)
+            # Waiting for the second probe leaves somebody who is deleting the whole store undisturbed.
+            elif fault.reason is FaultReason.DAMAGED and fault == self._faults.get(store.number):
+                if read_identity(path).id == store.id:
+                    make_directories(path)
+                    sync_directory(path)
+            else:
+                return fault
+        except (NotAStore, OSError):
+            return fault
+        return probe_store(store)

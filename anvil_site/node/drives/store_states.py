@@ -1,0 +1,123 @@
+"""Polls the control plane for store states, applies them to the engine, and reports which local stores work.
+
+When a store is made read-only or removed, every process in the region stops placing shards on it within seconds.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Protocol
+
+from django.db import Error
+
+from anvil_site.databases.in_thread import in_thread
+from control.services.topology import stores
+from dataplane.contracts.values import StoreCondition
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
+from dataplane.tasks.changes import Changes
+from dataplane.tasks.periodic import rest
+from dataplane.tasks.registry import REST_SECONDS, PeriodicJob
+from dataplane.tasks.waiting import pause
+from dataplane.transport.base import known_spaces
+from dataplane.transport.local import LocalTransport
+
+logger = logging.getLogger(__name__)
+
+LOOK_EVERY_SECONDS = 5.0
+SEEN_EVERY_SECONDS = 60.0
+
+
+class Obedient(Protocol):
+    def obey(self, conditions: Mapping[int, StoreCondition]) -> None: ...
+
+
+class StoreWatch:
+    """A per-process cache of the region's store states, which it applies to the shard transport."""
+
+    def __init__(self, region: str, transport: Obedient, *, grace_seconds: float, clock: Clock = SYSTEM_CLOCK) -> None:
+        self._region = region
+        self._transport = transport
+        self._grace_seconds = grace_seconds
+        self._clock = clock
+        # Nobody writes down that a store is away: that comes with time.
+        self._rest_seconds = min(REST_SECONDS, grace_seconds / 10)
+        self._since = clock.monotonic()
+        self._conditions: Mapping[int, StoreCondition] = {}
+        self._news = asyncio.Event()
+
+    def look_soon(self) -> None:
+        """Make `run` refresh immediately, because a node that has just joined may have unknown stores."""
+        self._news.set()
+
+    def conditions(self) -> Mapping[int, StoreCondition]:
+        """Return the last known state of each store in the region, by number.
+
+        No store counts as unavailable until this process has run for a full grace period, because stores could not be
+        reported as seen while the node was down.
+        """
+        if self._clock.monotonic() - self._since >= self._grace_seconds:
+            return self._conditions
+        return {number: replace(condition, away=False) for number, condition in self._conditions.items()}
+
+    async def refresh(self) -> None:
+        """Reload the store states.
+
+        If the database is unavailable, raise django.db.Error and retain the cached states.
+        """
+        self._conditions = await in_thread(lambda: stores.conditions(self._region, grace_seconds=self._grace_seconds))
+        self._transport.obey(self.conditions())
+
+    async def look(self) -> None:
+        """Reload the store states, logging a database error.
+
+        Until this succeeds, the supervisor's startup list applies.
+        """
+        try:
+            await self.refresh()
+        except Error as error:
+            logger.warning("Cannot read the stores' states", extra={"reason": str(error)})
+
+    async def run(self, changes: Changes) -> None:
+        """Refresh until cancelled, for processes without periodic jobs. `changes` must track the global database."""
+        while True:
+            self._news.clear()
+            seen = changes.count
+            await self.look()
+            await pause(self._news, LOOK_EVERY_SECONDS)
+            if self._rest_seconds > LOOK_EVERY_SECONDS:
+                await rest(self._news, changes, seen, self._rest_seconds - LOOK_EVERY_SECONDS)
+
+    def periodic_job(self) -> PeriodicJob:
+        return PeriodicJob("watch-stores", self.refresh, LOOK_EVERY_SECONDS, self._rest_seconds)
+
+
+class StoreSightings:
+    """Periodically reports this node's working stores to the control plane."""
+
+    def __init__(self, region: str, transport: LocalTransport, *, grace_seconds: float) -> None:
+        self._region = region
+        self._transport = transport
+        self._every_seconds = max(1.0, min(SEEN_EVERY_SECONDS, grace_seconds / 4))
+        self._machine = _machine()
+
+    def periodic_job(self) -> PeriodicJob:
+        return PeriodicJob("see-stores", self.run, self._every_seconds)
+
+    async def run(self) -> None:
+        spaces = known_spaces(await self._transport.spaces())
+        await in_thread(lambda: stores.seen(spaces, region=self._region, machine=self._machine))
+
+
+def _machine() -> str:
+    """Return the kernel's boot id, or "" if it is unavailable.
+
+    It defines the scope of device numbers, which all containers on the kernel share.
+    """
+    try:
+        return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+    except OSError:
+        return ""

@@ -1,0 +1,1 @@
+"""Connects each feature to the node's options, databases and control plane."""

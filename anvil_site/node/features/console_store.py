@@ -1,0 +1,77 @@
+"""Gives the console access to objects by sending ordinary S3 requests to the gateway in the same process."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from concurrent.futures import TimeoutError as FutureTimeoutError
+from typing import Any
+
+from anvil_site.configuration.options import Options
+from anvil_site.node.processes.running_node import RunningNode
+from anvil_site.node.state.primary_store import find_layout
+from control.object_access.port import StoreAccess, StoreReply, StoreRequest, StoreSilent
+
+TIMEOUT_SECONDS = 60.0
+"""The timeout for a request, during which a user is waiting and a console thread is occupied."""
+MAX_REPLY_BYTES = 16 * 1024 * 1024
+"""The maximum response size. A listing of 1,000 keys takes up to 4 MiB, and browsers fetch object content directly."""
+
+Gateway = Callable[[Any, Any, Any], Any]
+
+
+def store_access(gateway: Gateway, node: RunningNode, options: Options) -> StoreAccess:
+    """Return the console's handle for sending requests to `gateway`. Call this in the gateway's event loop."""
+    loop = asyncio.get_running_loop()
+
+    def send(request: StoreRequest) -> StoreReply:
+        """Send a request and wait for its response. This must not be called from the event loop's thread."""
+        answered = asyncio.run_coroutine_threadsafe(_exchange(gateway, request), loop)
+        try:
+            return answered.result(TIMEOUT_SECONDS)
+        except FutureTimeoutError:
+            answered.cancel()
+            raise StoreSilent(f"The store did not answer within {TIMEOUT_SECONDS:.0f} seconds.") from None
+
+    port = int(node.api_address.rpartition(":")[2])
+    credentials = find_layout(options.storage_paths).credentials.absolute()
+    return StoreAccess(node.region, options.public_api or "", port, send, credentials)
+
+
+async def _exchange(gateway: Gateway, request: StoreRequest) -> StoreReply:
+    path, _, query = request.target.encode().partition(b"?")
+    scope = {
+        "type": "http",
+        "http_version": "1.1",
+        "method": request.method,
+        "scheme": "http",
+        "path": path.decode(),
+        "raw_path": path,
+        "query_string": query,
+        "headers": [(name.encode(), value.encode()) for name, value in request.headers.items()],
+        "client": (request.client_host, 0) if request.client_host else None,
+    }
+    bodies = [request.body]
+    status, headers, taken, complete = 0, {}, bytearray(), False
+
+    async def receive() -> dict[str, Any]:
+        if bodies:
+            return {"type": "http.request", "body": bodies.pop(), "more_body": False}
+        await asyncio.Event().wait()  # the caller stays until the reply is complete
+        raise AssertionError("nothing sets it")
+
+    async def send(message: dict[str, Any]) -> None:
+        nonlocal status, headers, complete
+        if message["type"] == "http.response.start":
+            status = message["status"]
+            headers = {name.decode().lower(): value.decode("utf-8", "replace") for name, value in message["headers"]}
+            return
+        taken.extend(message.get("body", b""))
+        if len(taken) > MAX_REPLY_BYTES:
+            raise ConnectionAbortedError(f"the reply has more than {MAX_REPLY_BYTES} bytes")
+        complete = not message.get("more_body", False)
+
+    await gateway(scope, receive, send)
+    if not complete:
+        raise StoreSilent("The store broke off its reply.")
+    return StoreReply(status, headers, bytes(taken))

@@ -1,0 +1,91 @@
+"""Sets up bucket notifications.
+
+Configurations and webhooks are in the global database, and events in the regional one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from datetime import datetime
+
+from anvil_site.configuration.options import Options
+from anvil_site.databases.in_thread import in_thread
+from control.deployment import installed
+from control.directory.subscriptions import bucket_ids_with, open_webhook, remote_ids, subscribed_buckets, webhook_ids
+from dataplane.contracts.values import BucketRecord, DocumentKind
+from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.tasks.task_rows import TaskRows
+from dataplane.notifications.delivery import NotifyWebhook, Webhook
+from dataplane.notifications.job import Notifications, SubscribedBucket, message_task
+from dataplane.notifications.rows import NotificationRows
+from dataplane.replication.backfill import bucket_task
+from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.registry import PeriodicJob, TaskKind
+
+SETTLE_SECONDS = 10.0
+"""The maximum time to wait for a steward to process the pending events."""
+LOOK_EVERY_SECONDS = 0.1
+
+
+class RegionSubscriptions:
+    """Reads the region's notification configurations. Implements `dataplane.notifications.job.Subscriptions`."""
+
+    def __init__(self, region: str) -> None:
+        self._region = region
+
+    async def bucket_ids(self) -> Sequence[int]:
+        return await in_thread(bucket_ids_with, DocumentKind.NOTIFICATION, self._region)
+
+    async def of(self, bucket_ids: Collection[int]) -> Sequence[SubscribedBucket]:
+        return await in_thread(subscribed_buckets, bucket_ids)
+
+
+class OpenedWebhooks:
+    """Loads webhooks with their secrets decrypted. Implements `dataplane.notifications.delivery.Webhooks`."""
+
+    async def webhook(self, webhook_id: int) -> Webhook | None:
+        return await in_thread(open_webhook, webhook_id, installed().key_ring)
+
+
+class WebhookDesk:
+    """Looks up webhooks and remotes, and queues tasks for them. Implements `dataplane.ports.WebhookDesk`."""
+
+    def __init__(self, pool: MetadataPool) -> None:
+        self._database = pool
+        self._journal = NotificationRows(pool)
+        self._tasks = TaskRows(pool, "")
+
+    async def ids(self, bucket: BucketRecord) -> Mapping[str, int]:
+        return (await in_thread(webhook_ids, [bucket.tenant_id])).get(bucket.tenant_id, {})
+
+    async def remotes(self, bucket: BucketRecord) -> Mapping[str, int]:
+        return await in_thread(remote_ids, bucket.tenant_id)
+
+    async def replicate_existing(self, bucket: BucketRecord, *, verify: bool) -> None:
+        await self._tasks.enqueue([bucket_task(bucket.id, verify=verify)])
+
+    async def now(self) -> datetime:
+        return await self._database.now()
+
+    async def settle(self) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(SETTLE_SECONDS):
+                xid = await self._journal.next_transaction()
+                while not await self._journal.has_passed(xid):  # noqa: ASYNC110  no bell rings for it
+                    await asyncio.sleep(LOOK_EVERY_SECONDS)
+
+    async def send(self, webhook_ids: Collection[int], name: str, message: Mapping[str, object]) -> None:
+        await self._tasks.enqueue([message_task(webhook_id, name, message) for webhook_id in webhook_ids])
+
+
+@contextmanager
+def delivery(options: Options, pool: MetadataPool, keeper: LeaseKeeper) -> Iterator[tuple[PeriodicJob, TaskKind]]:
+    """Yield the job that creates the region's notification messages, and the task kind that sends them."""
+    notify = NotifyWebhook(OpenedWebhooks())
+    try:
+        job = Notifications(NotificationRows(pool), RegionSubscriptions(options.region))
+        yield job.periodic_job(keeper), notify.task_kind()
+    finally:
+        notify.close()

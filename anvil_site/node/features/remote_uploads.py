@@ -1,0 +1,172 @@
+"""Uploads the replica of an object to a remote, in the original's parts, so that it gets the same ETag."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import asdict
+from datetime import UTC, datetime
+from typing import Final
+from urllib.parse import quote, urlencode
+
+from anvil.s3.protocol import complete_upload_body, read_write_result
+from dataplane.contracts.values import Checksum, ChecksumAlgorithm, ObjectVersion
+from dataplane.objects.checksums import can_be, of_parts
+from dataplane.replication.attempt import Attempt, NotReplicatedError
+from dataplane.replication.remote import Answer
+from dataplane.replication.remote_requests import VERSION_ID, BucketRequests, RefusedError
+from dataplane.replication.remote_target import UNVERSIONED, Written
+from dataplane.replication.rules import REPLICA_CHECKSUM, REPLICA_OF
+from s3gateway.delegation.inert_metadata import inert_metadata
+
+LARGE_BYTES: Final = 1 << 20
+"""The minimum size at which it is worth checking whether a remote Anvil already has the version."""
+_MD5: Final = re.compile("[0-9a-f]{32}")
+_HEADERS: Final = {
+    "content_type": "content-type",
+    "content_encoding": "content-encoding",
+    "content_disposition": "content-disposition",
+    "content_language": "content-language",
+    "cache_control": "cache-control",
+    "expires": "expires",
+    "website_redirect": "x-amz-website-redirect-location",
+}
+
+
+async def put_object(requests: BucketRequests, attempt: Attempt, source: ObjectVersion, storage_class: str) -> Written:
+    key, replica_id = attempt.key, attempt.replica_id
+    if source.size >= LARGE_BYTES and (await _head(requests, key, replica_id)).get(VERSION_ID) == replica_id:
+        return Written(None)
+    metadata, omitted = await inert_metadata(attempt.bucket, source, attempt.is_replicated, remote=True)
+    headers = _headers(source, storage_class, metadata)
+    if not source.parts:
+        headers |= {REPLICA_OF: replica_id, **_proof(source.etag, _sent(source.checksum))}
+        body = attempt.delegate.read(source, 0, source.size)
+        answer = await requests.send("PutObject", "PUT", key, headers=headers, body=body, size=source.size)
+        return Written(answer.headers.get(VERSION_ID) or UNVERSIONED, tuple(omitted))
+    answer, has_checksum = await _put_parts(requests, attempt, source, headers)
+    if not has_checksum:
+        omitted.append("The replica lacks the original's additional checksum, which the remote does not keep.")
+    return Written(await _completed_version(requests, attempt, answer), tuple(omitted))
+
+
+async def _put_parts(
+    requests: BucketRequests, attempt: Attempt, source: ObjectVersion, headers: Mapping[str, str]
+) -> tuple[Answer, bool]:
+    """Return the response to the completion, and whether the replica has the original's checksum."""
+    key, checksum = attempt.key, _sent(source.checksum)
+    upload, by_parts = await _create_upload(requests, source, headers)
+    closing = {REPLICA_OF: attempt.replica_id}
+    if checksum is not None and by_parts:
+        closing["x-amz-checksum-type"] = checksum.type.value
+    elif checksum is not None and not _follows_from_parts(source):
+        closing[REPLICA_CHECKSUM] = f"{checksum.algorithm.value}:{checksum.value}"
+    try:
+        start, parts = 0, []
+        for part in source.parts:
+            sent = part.checksum if by_parts else None
+            answer = await requests.send(
+                "UploadPart",
+                "PUT",
+                key,
+                {"partNumber": str(part.number), **upload},
+                headers=_proof(part.etag, sent),
+                body=attempt.delegate.read(source, start, start + part.size),
+                size=part.size,
+            )
+            checksums = {} if sent is None else {sent.algorithm.value: sent.value}
+            parts.append((part.number, answer.headers.get("etag", ""), checksums))
+            start += part.size
+        document = complete_upload_body(parts)
+        done = await requests.send("CompleteMultipartUpload", "POST", key, upload, headers=closing, body=document)
+    except BaseException:
+        with suppress(NotReplicatedError):  # The first failure is the one to report.
+            await asyncio.shield(requests.send("AbortMultipartUpload", "DELETE", key, upload))
+        raise
+    result = requests.parse("CompleteMultipartUpload", done, read_write_result)
+    if not result.etag:
+        raise requests.not_s3("CompleteMultipartUpload")
+    return done, checksum is None or by_parts or result.checksums.get(checksum.algorithm.value) == checksum.value
+
+
+async def _create_upload(
+    requests: BucketRequests, source: ObjectVersion, headers: Mapping[str, str]
+) -> tuple[dict[str, str], bool]:
+    """Return the query that names the upload, and whether its parts are sent with their checksums."""
+    checksum, answer = _sent(source.checksum), None
+    if checksum is not None and _follows_from_parts(source):
+        asked = {
+            "x-amz-checksum-algorithm": checksum.algorithm.value.upper(),
+            "x-amz-checksum-type": checksum.type.value,
+        }
+        try:
+            answer = await requests.send(
+                "CreateMultipartUpload", "POST", source.key, {"uploads": ""}, headers={**headers, **asked}
+            )
+        except RefusedError as refusal:
+            if refusal.status not in (400, 501):  # These may mean that the remote does not know the algorithm.
+                raise
+    by_parts = answer is not None
+    answer = answer or await requests.send(
+        "CreateMultipartUpload", "POST", source.key, {"uploads": ""}, headers=headers
+    )
+    if not (upload_id := requests.parse("CreateMultipartUpload", answer, read_write_result).upload_id):
+        raise requests.not_s3("CreateMultipartUpload")
+    return {"uploadId": upload_id}, by_parts
+
+
+def _follows_from_parts(source: ObjectVersion) -> bool:
+    """Return whether an upload can produce the object's checksum. A copy with a new algorithm keeps its old parts."""
+    checksum = source.checksum
+    if checksum is None or not can_be(checksum.algorithm, checksum.type):
+        return False
+    return of_parts(checksum.algorithm, checksum.type, source.parts) is not None
+
+
+async def _completed_version(requests: BucketRequests, attempt: Attempt, answer: Answer) -> str:
+    """Return the new version's id, looking it up if the store sent its headers before a slow completion finished."""
+    if version_id := answer.headers.get(VERSION_ID):
+        return version_id
+    for named in (attempt.replica_id, None):
+        found = await _head(requests, attempt.key, named)
+        if found.get("etag") == read_write_result(answer.body).etag:
+            return found.get(VERSION_ID) or UNVERSIONED
+    return UNVERSIONED
+
+
+async def _head(requests: BucketRequests, key: str, version_id: str | None) -> Mapping[str, str]:
+    try:
+        return (await requests.send("HeadObject", "HEAD", key, {"versionId": version_id} if version_id else {})).headers
+    except RefusedError:
+        return {}
+
+
+def _proof(etag: str, checksum: Checksum | None) -> dict[str, str]:
+    """Return the headers with which the remote verifies the bytes."""
+    headers = {} if checksum is None else {f"x-amz-checksum-{checksum.algorithm.value}": checksum.value}
+    if _MD5.fullmatch(etag):
+        headers["content-md5"] = base64.b64encode(bytes.fromhex(etag)).decode()
+    return headers
+
+
+def _sent(checksum: Checksum | None) -> Checksum | None:
+    """Return the checksum to send. CRC64NVME is omitted, as stores either compute it by default or lack support."""
+    return None if checksum is None or checksum.algorithm is ChecksumAlgorithm.CRC64NVME else checksum
+
+
+def _headers(source: ObjectVersion, storage_class: str, metadata: Mapping[str, str]) -> dict[str, str]:
+    headers = {_HEADERS[name]: value for name, value in asdict(source.headers).items() if value}
+    headers |= {f"x-amz-meta-{name}": value for name, value in metadata.items()}
+    if source.tags:
+        headers["x-amz-tagging"] = urlencode(source.tags, quote_via=quote)
+    if (storage_class := storage_class or source.storage_class) != "STANDARD":
+        headers["x-amz-storage-class"] = storage_class
+    if source.retain_until is not None and source.retain_until > datetime.now(UTC):
+        headers["x-amz-object-lock-mode"] = source.lock_mode
+        headers["x-amz-object-lock-retain-until-date"] = source.retain_until.isoformat()
+    if source.legal_hold:
+        headers["x-amz-object-lock-legal-hold"] = "ON"
+    return headers

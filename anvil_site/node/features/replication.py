@@ -1,0 +1,50 @@
+"""Sets up bucket replication, with rules from the global database and versions from the regional database."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from anvil_site.configuration.options import Options
+from anvil_site.databases.in_thread import in_thread
+from anvil_site.node.engine import Engine
+from anvil_site.node.features.remote_copies import RemoteCopies
+from control.directory.lookups import bucket_records_with, load_bucket
+from control.directory.subscriptions import bucket_ids_with
+from dataplane.contracts.values import BucketRecord, DocumentKind
+from dataplane.metadata.journal.event_rows import EventRows
+from dataplane.metadata.tasks.task_rows import TaskRows
+from dataplane.objects.delegation import Delegates
+from dataplane.replication.backfill import ReplicateBucket
+from dataplane.replication.job import NAME, Replicator
+from dataplane.replication.key_task import Ports
+from dataplane.replication.rows import ReplicationRows
+from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.registry import PeriodicJob, TaskKind
+
+
+class RegionBuckets:
+    """Looks up the region's replicated buckets. Implements `dataplane.replication.key_task.ReplicatedBuckets`."""
+
+    def __init__(self, region: str) -> None:
+        self._region = region
+
+    async def bucket_ids(self) -> Sequence[int]:
+        return await in_thread(bucket_ids_with, DocumentKind.REPLICATION, self._region)
+
+    async def of(self, bucket_ids: Collection[int]) -> Sequence[tuple[BucketRecord, str]]:
+        return await in_thread(bucket_records_with, DocumentKind.REPLICATION, bucket_ids)
+
+    async def named(self, name: str) -> BucketRecord | None:
+        found = await in_thread(load_bucket, name)
+        return found if found is not None and found.region == self._region else None
+
+
+def replication(
+    options: Options, engine: Engine, delegates: Delegates, keeper: LeaseKeeper, remotes: RemoteCopies
+) -> tuple[PeriodicJob, list[TaskKind]]:
+    """Return the job that follows the journal, and the kinds of task that scan buckets and copy versions."""
+    pool = engine.metadata.pool
+    buckets, rows = RegionBuckets(options.region), ReplicationRows(pool)
+    replicator = Replicator(Ports(buckets, engine.objects, delegates, remotes), rows)
+    existing = ReplicateBucket(buckets, rows, TaskRows(pool, ""))
+    return replicator.periodic_job(keeper, EventRows(pool, NAME)), [replicator.task_kind(), existing.task_kind()]

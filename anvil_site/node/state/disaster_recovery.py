@@ -1,0 +1,88 @@
+"""Prepares a node's stores for `anvil recover`, which starts from an empty database."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+from collections.abc import Callable
+from pathlib import Path
+
+from anvil_site.configuration.options import Options
+from anvil_site.databases.mirrors.directory import MirrorDamaged
+from anvil_site.databases.mirrors.placement import Placement
+from anvil_site.databases.mirrors.restore import restore_points
+from anvil_site.drive_calls import START_TIMEOUT_SECONDS
+from anvil_site.node.state import startup_checks
+from anvil_site.node.state.node_files import read_all_files, repair_files
+from anvil_site.node.state.recovery import Recovery, RecoveryFailed, read_copies
+from anvil_site.node.state.replicas import Replicas
+from anvil_site.node.state.survey import Survey, take_survey
+from anvil_site.storage_layout import Layout, StorageError
+
+
+def give_up_lost_database(options: Options, require_snapshot: Callable[[Options], object]) -> Layout:
+    """Return the primary store, first moving the node's identity and secrets to another store if it is lost.
+
+    A lost embedded database is removed from the node record so that a new one can be created. Its drive may merely be
+    unmounted, so `require_snapshot` is called first, with the server key in its options, and must raise unless recovery
+    can succeed.
+
+    The caller must hold the storage locks. Raise `StorageError` or OSError on failure, and `StorageError` if a mirror
+    can still restore everything.
+    """
+    survey = take_survey(options.storage_paths, START_TIMEOUT_SECONDS, probe=True)
+    startup_checks.refuse_mixed_stores(survey)
+    primary = None if survey.primary in survey.faults else survey.primary
+    has_database = any(path == primary and facts.has_database for path, facts in survey.found.items())
+    is_lost = options.embedded_database and not has_database
+    if options.embedded_database:
+        startup_checks.refuse_rivals(survey)
+    if is_lost:
+        _refuse_if_mirrored(survey)
+        require_snapshot(_with_server_key(options, survey))
+    if survey.record is None:
+        return Layout(primary or next((path for path in survey.found if path not in survey.faults), survey.paths[0]))
+    record = survey.record_at_present_paths(new_epoch=is_lost)
+    if is_lost:
+        record = record.changed(mirrors={}, database="")
+    elif options.embedded_database:
+        startup_checks.refuse_possibly_outdated(survey)
+    if primary is None:
+        try:
+            record = Recovery(survey, record, Placement(survey.paths, "off"), accept_loss=False).move_node_files()
+        except RecoveryFailed as error:
+            if is_lost:
+                raise StorageError(f"{survey.lost_database()} {error}") from error
+            return Layout(next(path for path in survey.found if path not in survey.faults))
+    elif is_lost:
+        Replicas(record, survey.paths).synchronize(START_TIMEOUT_SECONDS)
+    layout = Layout(Path(record.stores[record.primary]))
+    repair_files(layout, read_copies(survey) or {}, options)
+    return layout
+
+
+def _with_server_key(options: Options, survey: Survey) -> Options:
+    """Return the options with the generated server key, unless they give one."""
+    if options.secret_encryption_key is not None:
+        return options
+    layout = Layout(survey.primary or survey.paths[0])
+    files = read_copies(survey) or (read_all_files(layout) if layout.root in survey.found else {})
+    try:
+        key = bytes.fromhex(files[str(layout.secret_encryption_key.relative_to(layout.root))].decode())
+    except (KeyError, ValueError):
+        raise StorageError(
+            "The stores that are present cannot restore the server key. Mount more of them, or set "
+            "ANVIL_SECRET_ENCRYPTION_KEY to your copy of it."
+        ) from None
+    return dataclasses.replace(options, secret_encryption_key=key)
+
+
+def _refuse_if_mirrored(survey: Survey) -> None:
+    for mirror in survey.current_mirrors:
+        with contextlib.suppress(MirrorDamaged, OSError):
+            for point in (point for point in restore_points(mirror) if point.is_complete):
+                point.base.verify()
+                raise StorageError(
+                    f"{survey.lost_database()} Its mirror on {mirror.store} has every acknowledged write, which a "
+                    "snapshot has not. Start the node with `anvil serve`: it rebuilds the database from the mirror."
+                )

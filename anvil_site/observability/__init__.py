@@ -1,0 +1,1 @@
+"""The logs, metrics endpoint and tracing of a node."""

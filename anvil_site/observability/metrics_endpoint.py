@@ -1,0 +1,213 @@
+"""Renders `/metrics` from the counters of all the node's processes and from values read at scrape time.
+
+Every process writes its metrics to files in one directory. This is prometheus_client's multiprocess mode, which an
+environment variable must select before the library is first imported. The worker that receives the request reads all
+files in a thread.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import platform
+import shutil
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple, get_args
+
+from anvil_site import __version__
+from anvil_site.databases.mirrors.status import DatabaseStatus, MirrorState
+from anvil_site.observability.process_statistics import age_seconds, node_processes
+from anvil_site.observability.usage_table import MAX_BUCKETS, MAX_TENANTS, OTHERS, read_table
+
+if TYPE_CHECKING:
+    from prometheus_client.metrics_core import Metric
+
+DIRECTORY_VARIABLE = "PROMETHEUS_MULTIPROC_DIR"
+CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
+_RENDER_AGAIN_AFTER_SECONDS = 0.5
+
+Members = Callable[[], Mapping[str, int]]
+"""A function that returns the number of cluster members in each state."""
+Database = Callable[[], DatabaseStatus | None]
+"""Returns the status of the embedded database, or None if the node has none."""
+
+
+class NodeMetric(NamedTuple):
+    """The definition of a node-level metric.
+
+    It mirrors `dataplane.telemetry.metrics.Definition`, which must not be imported before multiprocess mode is
+    selected.
+    """
+
+    name: str
+    kind: str
+    labels: tuple[str, ...]
+    meaning: str
+
+
+NODE_METRICS = (
+    NodeMetric(
+        "anvil_build_info",
+        "gauge",
+        ("version", "python", "region"),
+        "Always 1; the labels are the versions and the region.",
+    ),
+    NodeMetric("anvil_node_uptime_seconds", "gauge", (), "Uptime of the node in seconds."),
+    NodeMetric("anvil_process_resident_memory_bytes", "gauge", ("process",), "Memory of each process of the node."),
+    NodeMetric("anvil_process_cpu_seconds_total", "counter", ("process",), "CPU time of each process of the node."),
+    NodeMetric(
+        "anvil_gossip_members",
+        "gauge",
+        ("state",),
+        "Cluster members known to this node, including itself: alive, suspect, dead, left (both for a day).",
+    ),
+    NodeMetric(
+        "anvil_bucket_bytes",
+        "gauge",
+        ("tenant", "bucket"),
+        f"Bytes of all versions in a bucket, with a delay of seconds, without uploads in progress. The {MAX_BUCKETS} "
+        f"largest buckets are named, the rest is `{OTHERS}`. Every node of a region reports the same.",
+    ),
+    NodeMetric(
+        "anvil_bucket_versions",
+        "gauge",
+        ("tenant", "bucket"),
+        "Versions in a bucket, including delete markers; labelled like `anvil_bucket_bytes`.",
+    ),
+    NodeMetric(
+        "anvil_tenant_bytes",
+        "gauge",
+        ("tenant",),
+        f"Bytes in all buckets of a tenant in the node's region. The {MAX_TENANTS} largest tenants are named, the "
+        f"rest is `{OTHERS}`.",
+    ),
+    NodeMetric(
+        "anvil_database_mirrors",
+        "gauge",
+        ("state",),
+        "Mirrors of the embedded database: current (holds every acknowledged write), building, behind.",
+    ),
+    NodeMetric("anvil_database_mirrors_wanted", "gauge", (), "Mirrors that the embedded database should have."),
+    NodeMetric(
+        "anvil_database_problems",
+        "gauge",
+        (),
+        "Problems of the embedded database and its mirrors; `anvil cluster status` lists them.",
+    ),
+)
+"""The metrics that `NodeCollector` reads at scrape time. The others are defined in `dataplane/telemetry/metrics.py`."""
+
+
+def prepare_directory(directory: Path) -> None:
+    """Empty the metrics directory so that counters start at zero.
+
+    The supervisor calls this before starting children.
+    """
+    shutil.rmtree(directory, ignore_errors=True)
+    directory.mkdir(mode=0o700, parents=True)
+
+
+def forget_process(pid: int, directory: Path) -> None:
+    """Delete the live gauges of a process that has exited. Its counters remain part of the totals."""
+    for path in directory.glob(f"gauge_live*_{pid}.db"):
+        path.unlink(missing_ok=True)
+
+
+class Exposition:
+    """The renderer of the metrics page. Concurrent or closely spaced requests share one rendering."""
+
+    def __init__(
+        self, *, region: str, supervisor_pid: int, directory: Path, members: Members, database: Database
+    ) -> None:
+        """Register the collectors. `directory` is the metrics directory that the supervisor prepared."""
+        # Imported here: the library decides at its import whether this process writes files.
+        from prometheus_client import CollectorRegistry  # noqa: PLC0415
+        from prometheus_client.core import REGISTRY  # noqa: PLC0415
+        from prometheus_client.multiprocess import MultiProcessCollector  # noqa: PLC0415
+
+        if os.environ.get(DIRECTORY_VARIABLE):
+            self._registry = CollectorRegistry()
+            MultiProcessCollector(self._registry)  # type: ignore[no-untyped-call]
+        else:
+            self._registry = REGISTRY
+        self._node_registry = CollectorRegistry()
+        self._node_registry.register(
+            NodeCollector(
+                region=region, supervisor_pid=supervisor_pid, directory=directory, members=members, database=database
+            )
+        )
+        self._lock = asyncio.Lock()
+        self._page = b""
+        self._rendered_at = float("-inf")
+
+    async def page(self) -> bytes:
+        async with self._lock:
+            if time.monotonic() - self._rendered_at > _RENDER_AGAIN_AFTER_SECONDS:
+                self._page = await asyncio.to_thread(self.render)
+                self._rendered_at = time.monotonic()
+            return self._page
+
+    def render(self) -> bytes:
+        from prometheus_client import generate_latest  # noqa: PLC0415
+
+        return generate_latest(self._registry) + generate_latest(self._node_registry)
+
+
+_BY_NAME = {metric.name: metric for metric in NODE_METRICS}
+
+
+class NodeCollector:
+    """A collector that reads build, uptime, process, membership, bucket usage and mirror metrics at each scrape."""
+
+    def __init__(
+        self, *, region: str, supervisor_pid: int, directory: Path, members: Members, database: Database
+    ) -> None:
+        self._region = region
+        self._supervisor_pid = supervisor_pid
+        self._directory = directory
+        self._members = members
+        self._database = database
+
+    def collect(self) -> Iterator[Metric]:
+        yield _gauge("anvil_build_info", [([__version__, platform.python_version(), self._region], 1)])
+        yield _gauge("anvil_node_uptime_seconds", [([], age_seconds(self._supervisor_pid))])
+        processes = list(node_processes(self._supervisor_pid))
+        yield _gauge("anvil_process_resident_memory_bytes", [([one.name], one.resident_bytes) for one in processes])
+        yield _counter("anvil_process_cpu_seconds_total", [([one.name], one.cpu_seconds) for one in processes])
+        yield _gauge("anvil_gossip_members", [([state], count) for state, count in self._members().items()])
+        usage = read_table(self._directory)
+        yield _gauge("anvil_bucket_bytes", [([one.tenant, one.bucket], one.bytes) for one in usage.buckets])
+        yield _gauge("anvil_bucket_versions", [([one.tenant, one.bucket], one.versions) for one in usage.buckets])
+        yield _gauge("anvil_tenant_bytes", [([one.tenant], one.bytes) for one in usage.tenants])
+        yield from _database_metrics(self._database())
+
+
+def _database_metrics(status: DatabaseStatus | None) -> Iterator[Metric]:
+    if status is None:
+        return
+    states = [mirror.state for mirror in status.mirrors]
+    yield _gauge("anvil_database_mirrors", [([state], states.count(state)) for state in get_args(MirrorState)])
+    yield _gauge("anvil_database_mirrors_wanted", [([], status.wanted_mirrors)])
+    yield _gauge("anvil_database_problems", [([], len(status.problems))])
+
+
+def _gauge(name: str, samples: Sequence[tuple[list[str], float]]) -> Metric:
+    from prometheus_client.core import GaugeMetricFamily  # noqa: PLC0415
+
+    definition = _BY_NAME[name]
+    family = GaugeMetricFamily(name, definition.meaning, labels=definition.labels)
+    for labels, value in samples:
+        family.add_metric(labels, value)
+    return family
+
+
+def _counter(name: str, samples: Sequence[tuple[list[str], float]]) -> Metric:
+    from prometheus_client.core import CounterMetricFamily  # noqa: PLC0415
+
+    definition = _BY_NAME[name]
+    family = CounterMetricFamily(name.removesuffix("_total"), definition.meaning, labels=definition.labels)
+    for labels, value in samples:
+        family.add_metric(labels, value)
+    return family

@@ -1,0 +1,1 @@
+"""A node's processes: the supervisor, the workers that serve requests, and the steward that runs background jobs."""

@@ -1,0 +1,262 @@
+"""The steward, the process that runs a node's background jobs alongside the workers.
+
+`serve` assembles its components. The jobs are listed in `dataplane/jobs/steward_jobs.py`. The control plane's outbox
+job is added here because the engine does not depend on the control plane.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import contextlib
+import logging
+import os
+import signal
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from datetime import timedelta
+from pathlib import Path
+
+from django.db import Error, close_old_connections
+
+from anvil_site.backup.scheduler import ScheduledBackups
+from anvil_site.configuration.ignored_options import idle_options
+from anvil_site.configuration.option_definition import BadOptions
+from anvil_site.configuration.option_sources import load_options
+from anvil_site.configuration.options import Options
+from anvil_site.databases.change_token import DatabaseSnapshot
+from anvil_site.databases.db_router import REGIONAL_ALIAS
+from anvil_site.databases.wal_activity import WrittenLog
+from anvil_site.node.cluster.membership import Membership
+from anvil_site.node.database_access import install_deployment
+from anvil_site.node.delegation import open_delegation
+from anvil_site.node.drives.repair_pause import HealingReport
+from anvil_site.node.drives.repairs import open_repairs
+from anvil_site.node.drives.store_passes import open_store_passes
+from anvil_site.node.drives.store_states import StoreSightings
+from anvil_site.node.engine import Engine, open_engine
+from anvil_site.node.features.access_logs import delivery_job
+from anvil_site.node.features.embeddings import embedding
+from anvil_site.node.features.lifecycle import lifecycle_job
+from anvil_site.node.features.log_delivery import LogDelivery
+from anvil_site.node.features.notifications import delivery
+from anvil_site.node.features.personaldb import projections_job
+from anvil_site.node.features.relations import relation_writers_job
+from anvil_site.node.features.remote_copies import RemoteCopies
+from anvil_site.node.features.replication import replication
+from anvil_site.node.features.search_backend import document_words
+from anvil_site.node.features.statistics import StatisticsJob
+from anvil_site.node.features.tenant_vectors import tenant_vectors_job
+from anvil_site.node.features.usage_report import UsageReport
+from anvil_site.node.processes.process_setup import say_ready, settle_garbage
+from anvil_site.node.processes.running_node import RunningNode
+from anvil_site.node.state.primary_store import find_layout
+from anvil_site.observability import logs
+from anvil_site.snapshots.job import snapshot_jobs
+from control.deployment import installed
+from control.services.buckets import outbox
+from dataplane.jobs.key_usage import KeyUses
+from dataplane.jobs.steward_jobs import node_periodic, region_periodic, steward_tasks
+from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.journal.journal import Journal
+from dataplane.metadata.journal.usage_rows import UsageRows
+from dataplane.metadata.redundancy.backup_rows import BackupRows
+from dataplane.metadata.statistics.log_rows import LogRows
+from dataplane.metadata.statistics.statistics_rows import StatisticsRows
+from dataplane.metadata.tasks.lease_rows import LeaseLockMode, LeaseRows
+from dataplane.metadata.tasks.task_rows import TaskRows
+from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
+from dataplane.objects.delegation import Delegates
+from dataplane.search.indexer.index_documents import IndexDocuments
+from dataplane.tasks.changes import Changes
+from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.registry import REST_SECONDS, PeriodicJob, Registry, TaskKind
+from dataplane.tasks.worker import run_tasks
+from dataplane.transport.local import LocalTransport
+
+logger = logging.getLogger(__name__)
+
+POOL_SIZE = 4
+"""The number of connections to the regional database. It is small so that background work cannot starve requests."""
+OUTBOX_EVERY_SECONDS = 5.0
+
+
+async def serve(options: Options, node: RunningNode, arguments: argparse.Namespace) -> None:
+    install_deployment(options)
+    for remark in idle_options(os.environ, options, embedded=node.embedded_database):
+        logger.warning(remark)
+    reloaded: list[Callable[[Options], None]] = []
+    stop = _obey_signals(reloaded)
+    membership = Membership()
+    async with AsyncExitStack() as stack:
+        engine = await stack.enter_async_context(open_engine(options, node, pool_size=POOL_SIZE))
+        membership.subscribe(engine.know_peers)
+        membership_jobs = await stack.enter_async_context(
+            _membership(options, node, engine.own_stores, membership, gossip_fd=arguments.cluster_fd, stop=stop)
+        )
+        rows = await stack.enter_async_context(_leases(options))
+        pool = engine.metadata.pool
+        holder = f"{node.node_id}/{os.getpid()}"
+        keeper = LeaseKeeper(rows, holder)
+        passes = await stack.enter_async_context(open_store_passes(options, node, engine, rows, keeper))
+        reloaded.append(lambda fresh: passes.set_scrub_rate(fresh.scrub_bytes_per_second))
+        repairs = await stack.enter_async_context(open_repairs(options, node, engine, leases=rows, keeper=keeper))
+        reloaded.append(repairs.obey)
+        delegation = await stack.enter_async_context(open_delegation(options, engine, node.node_id))
+        event_jobs, event_tasks = _of_events(options, engine, delegation.delegates, keeper, stack)
+        uploads, journal = UploadUpkeep(pool), _journal(options, pool)
+        tasks = steward_tasks(
+            engine.metadata,
+            engine.transport,
+            uploads,
+            repairs.blobs,
+            *event_tasks,
+            delete_grace_seconds=options.delete_grace_seconds,
+            is_held=BackupRows(pool).is_held,
+        )
+        periodic = [
+            *membership_jobs,
+            *node_periodic(engine.own_stores, [Path(store.path) for store in node.stores]),
+            *region_periodic(
+                pool,
+                uploads,
+                keeper,
+                journal=journal,
+                abandoned_upload_seconds=options.abandoned_upload_seconds,
+                completed_upload_seconds=options.completed_upload_seconds,
+            ),
+            *passes.periodic(),
+            *repairs.periodic,
+            lifecycle_job(options, pool, rows, keeper).periodic_job(),
+            delivery_job(options, delegation.log_delivery, keeper),
+            *event_jobs,
+            KeyUses(options.secret_keys[0], journal.latest_number, rows).periodic_job(keeper),
+            *map(stack.enter_context, (relation_writers_job(), tenant_vectors_job(pool))),
+            *snapshot_jobs(options, engine.transport, rows, keeper),
+            *_for_operators(options, node, pool, keeper),
+        ]
+        settle_garbage()
+        say_ready(arguments.ready_fd)
+        log = WrittenLog(find_layout(options.storage_paths).postgres) if node.embedded_database else None
+        await _work(TaskRows(pool, holder), tasks, periodic, DatabaseSnapshot(pool, log).look, stop)
+
+
+def _of_events(
+    options: Options, engine: Engine, delegates: Delegates, keeper: LeaseKeeper, stack: AsyncExitStack
+) -> tuple[list[PeriodicJob], list[TaskKind]]:
+    """Return the jobs and task kinds that react to object changes, such as notifications, replication and indexing."""
+    pool = engine.metadata.pool
+    notifications, notify_webhook = stack.enter_context(delivery(options, pool, keeper))
+    remote = RemoteCopies()
+    stack.push_async_callback(remote.close)
+    replicating, replicate = replication(options, engine, delegates, keeper, remote)
+    embedding_jobs, embedding_tasks = stack.enter_context(embedding(options, pool))
+    projecting = projections_job(engine, delegates, keeper, stack)
+    words = stack.enter_context(document_words(options, pool))
+    indexing = IndexDocuments(pool, engine.objects, words, embeds=bool(embedding_tasks))
+    jobs = [notifications, replicating, projecting, indexing.periodic_job(keeper), *embedding_jobs]
+    return jobs, [notify_webhook, *replicate, *embedding_tasks]
+
+
+def _for_operators(options: Options, node: RunningNode, pool: MetadataPool, keeper: LeaseKeeper) -> list[PeriodicJob]:
+    """Return the administrative jobs: the outbox, scheduled backups, reports, statistics and log delivery."""
+    layout = find_layout(options.storage_paths)
+    return [
+        PeriodicJob("outbox", work_off_outbox, OUTBOX_EVERY_SECONDS, REST_SECONDS),
+        ScheduledBackups(options, node.node_id).periodic_job(),
+        HealingReport(options.region).periodic_job(),
+        UsageReport(UsageRows(pool), options.region, layout.metrics).periodic_job(),
+        StatisticsJob(StatisticsRows(pool), options.region).periodic_job(keeper),
+        LogDelivery(LogRows(pool), node.node_id, layout.logs).periodic_job(),
+    ]
+
+
+async def _work(
+    queue: TaskRows,
+    tasks: Registry,
+    periodic: Sequence[PeriodicJob],
+    look: Callable[[], Awaitable[str]],
+    stop: asyncio.Event,
+) -> None:
+    """Run queued tasks and periodic jobs until `stop` is set.
+
+    `look` returns the current database snapshot. Jobs that only read the databases idle while it is unchanged.
+    """
+    changes = Changes()
+    async with asyncio.TaskGroup() as group:
+        group.create_task(changes.watch(look, stop))
+        group.create_task(run_tasks(queue, tasks, periodic, stop, changes))
+
+
+@asynccontextmanager
+async def _membership(
+    options: Options,
+    node: RunningNode,
+    transport: LocalTransport,
+    membership: Membership,
+    *,
+    gossip_fd: int | None,
+    stop: asyncio.Event,
+) -> AsyncIterator[Sequence[PeriodicJob]]:
+    """Keep `membership` up to date and yield the related jobs. Without a gossip socket the node runs standalone."""
+    if gossip_fd is None:
+        yield ()
+        return
+    from anvil_site.node.cluster.gossip_agent import open_cluster  # noqa: PLC0415 - as its docstring says
+
+    # Whoever hears of this node looks at once whether its stores have room.
+    with contextlib.suppress(Error):
+        await StoreSightings(options.region, transport, grace_seconds=options.repair_grace_seconds).run()
+    async with open_cluster(options, node, transport, membership, gossip_fd=gossip_fd, stop=stop) as jobs:
+        yield jobs
+
+
+def _journal(options: Options, pool: MetadataPool) -> Journal:
+    retention = timedelta(seconds=options.journal_retention_seconds)
+    return Journal(pool, retention=retention, max_bytes=options.journal_max_bytes)
+
+
+@asynccontextmanager
+async def _leases(options: Options) -> AsyncIterator[LeaseRows]:
+    rows = LeaseRows(REGIONAL_ALIAS, LeaseLockMode(options.lease_lock_mode))
+    try:
+        yield rows
+    finally:
+        await rows.close()
+
+
+async def work_off_outbox() -> None:
+    """Complete the changes of requests that crashed after updating only one of the two databases."""
+    drained = await asyncio.to_thread(_drain_outbox)
+    if drained.done or drained.failed:
+        logger.info("Outbox processed", extra={"done": drained.done, "failed": drained.failed})
+
+
+def _drain_outbox() -> outbox.Drained:
+    close_old_connections()
+    try:
+        return outbox.drain(regional=installed().regional)
+    finally:
+        close_old_connections()
+
+
+def _obey_signals(reloaded: list[Callable[[Options], None]]) -> asyncio.Event:
+    """Install the signal handlers and return an event that SIGTERM sets.
+
+    SIGHUP reloads the options and passes them to each callback in `reloaded`.
+    """
+    stop = asyncio.Event()
+
+    def reload() -> None:
+        try:
+            fresh = load_options(os.environ)
+        except BadOptions:
+            return  # the supervisor logs it once for all
+        logs.set_level(fresh.log_level, access_log=fresh.access_log)
+        for tell in reloaded:
+            tell(fresh)
+
+    loop = asyncio.get_running_loop()
+    loop.add_signal_handler(signal.SIGTERM, stop.set)
+    loop.add_signal_handler(signal.SIGHUP, reload)
+    return stop

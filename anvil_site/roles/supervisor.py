@@ -1,0 +1,542 @@
+"""The supervisor, which prepares a node's shared resources and keeps its child processes running.
+
+The main thread has no event loop. It waits for signals, child exits and readiness messages on pipes. The kernel's
+parent-death signal terminates the children if the supervisor is killed. When the primary store fails, the supervisor
+stops its children and starts over on the other stores, while clients queue on the listening sockets.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+import selectors
+import signal
+import socket
+import sys
+import tempfile
+import time
+from pathlib import Path
+from types import FrameType
+
+import psycopg
+from django.conf import settings
+from django.core.checks import run_checks
+from django.db import DatabaseError, connections
+
+from anvil_site import checks
+from anvil_site.configuration.option_checks import with_comments
+from anvil_site.configuration.option_definition import BadOptions
+from anvil_site.configuration.option_sources import load_options, option_text
+from anvil_site.configuration.options import Options
+from anvil_site.databases.external_checks import UnfitDatabase, require_fit
+from anvil_site.databases.mirrors.primary import reports_damage
+from anvil_site.databases.postgres import (
+    GLOBAL_DATABASE,
+    REGIONAL_DATABASE,
+    EmbeddedPostgresError,
+)
+from anvil_site.drive_calls import on_drive
+from anvil_site.durable_files import make_private_directory
+from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
+from anvil_site.node.database_access import install_deployment, point_django_at, urls_by_alias, use_embedded
+from anvil_site.node.drives.storage_lock import StorageLock
+from anvil_site.node.processes.child import Child
+from anvil_site.node.processes.load_table import create_load_table
+from anvil_site.node.processes.running_node import RunningNode
+from anvil_site.node.processes.sockets import CannotBind, Listening, bind, bind_console
+from anvil_site.node.start import provisioning
+from anvil_site.node.start.banner import banner
+from anvil_site.node.state.mirrored_server import MirroredServer
+from anvil_site.node.state.node_storage import Failure, NodeStorage
+from anvil_site.node.state.primary_store import PRIMARY_STORE_VARIABLE
+from anvil_site.node.state.record import NodeRecord
+from anvil_site.observability import logs, metrics_endpoint
+from anvil_site.snapshots.start_check import hold_unknown_shards, refuse_lost_databases
+from anvil_site.storage_layout import Layout, StorageError
+from control.services.origin import Origin
+from dataplane.crypto.keys import KeyRing
+from dataplane.erasure.profile import choose_profile
+from dataplane.errors import DomainError
+from dataplane.runtime import failpoints
+from dataplane.transport.peers.replay_cache import create_nonce_table
+
+logger = logging.getLogger(__name__)
+
+_STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
+_BEYOND_DRAIN_SECONDS = 5.0
+"""The additional time that children get after draining to release their resources."""
+_CONNECTIONS_BESIDE_WORKERS = 40
+_CONNECTIONS_OF_A_WORKER = 24
+"""The number of database connections that a worker needs in addition to its regional pool.
+
+They serve the ORM threads, health checks and the invalidation listener.
+"""
+
+
+_SOCKET_DIR_LIMIT_BYTES = 84
+"""The maximum length of the socket directory's path. It leaves room for socket names within the 107-byte limit."""
+
+
+_WNOTHREAD = 0x20000000
+"""The Linux wait flag that excludes children of other threads.
+
+The mirror threads need the exit statuses of their own children.
+"""
+_NOTICE_FAILURE_SECONDS = 8.0
+"""The time allowed for the store monitor to detect that the primary store has failed."""
+_ABANDON_SECONDS = 2.0
+"""The time that children get to exit after a storage failure, and again after being killed."""
+
+_ENTRY = (sys.executable, "-P", "-m", "anvil_site.node.processes.entry")  # -P: nothing of the working directory
+
+
+class StartFailed(Exception):
+    """The node cannot start. The message is intended for the operator."""
+
+
+class _StopRequested(BaseException):
+    """A stop signal arrived while the node was still starting."""
+
+
+class Supervisor:
+    """The parent process of a node. `run()` blocks until the node has stopped and returns the exit status."""
+
+    def __init__(self, options: Options, *, accept_loss: bool = False) -> None:
+        """Create the supervisor. `accept_loss` applies only to the first time the stores are opened."""
+        self._options = options
+        self._environ = dict(os.environ)
+        self._accept_loss = accept_loss
+        self._storage: NodeStorage | None = None
+        self._layout: Layout | None = None
+        self._failure: Failure | None = None
+        self._lost_paths: list[str] = []
+        self._lock: StorageLock | None = None
+        self._listening: list[Listening] = []
+        self._cluster: ClusterPort | None = None
+        self._children: list[Child] = []
+        self._tables: list[int] = []
+        """The descriptors of the memory that the children share."""
+        self._short_socket_dir: tempfile.TemporaryDirectory[str] | None = None
+        self._starting = True
+        self._wakeup, self._wakeup_writer = socket.socketpair()
+        self._selector = selectors.DefaultSelector()
+
+    def run(self) -> int:
+        self._catch_signals()
+        self._configure_logs()
+        for variable in with_comments(self._options):
+            logger.warning(
+                "An option's value contains ' #', and what follows is part of the value; put comments on lines of "
+                "their own",
+                extra={"option": variable},
+            )
+        if armed := failpoints.arm_from(os.environ):
+            logger.warning("Fail points are active: this node is under test", extra={"names": armed})
+        try:
+            self._check_and_listen()
+            return self._serve()
+        except (
+            StorageError,
+            CannotBind,
+            EmbeddedPostgresError,
+            UnfitDatabase,
+            StartFailed,
+            BadOptions,
+            DomainError,
+        ) as error:
+            sys.stderr.write(f"anvil: {error}\n")
+            return 1
+        except (DatabaseError, psycopg.Error) as error:
+            reason = " ".join(str(error).split())
+            sys.stderr.write(f"anvil: The database refuses what a node needs to start: {reason}\n")
+            return 1
+        except _StopRequested:
+            return 0
+        finally:
+            self._starting = False
+            self._stop()
+
+    def _serve(self) -> int:
+        """Serve until a stop signal, starting over whenever the primary store or the database fails."""
+        failure, record = None, None
+        while True:
+            self._starting, self._failure = True, None
+            try:
+                node = self._prepare(failure, record)
+            except (DatabaseError, psycopg.Error, OSError) as error:
+                self._fail_if_storage_failed(error, failure)
+            else:
+                self._starting = False
+                self._supervise(node)
+            if (failure := self._failure) is None:
+                return 0
+            logger.error("Recovering from a storage failure", extra={"reason": failure.reason})
+            record = self._abandon()
+
+    def _fail_if_storage_failed(self, error: Exception, earlier: Failure | None) -> None:
+        """Treat the error as a storage failure if the primary store has failed or the database is damaged.
+
+        Raise any other error again, and damage that a recovery has not repaired.
+        """
+        database = self._storage.database if self._storage is not None else None
+        if database is None or database.mirrors is None or not database.mirrors.current():
+            raise error
+        if reports_damage(str(error)) and not (earlier is not None and earlier.is_damage):
+            message = " ".join(str(error).split())
+            self._failure = Failure(f"The embedded database is damaged: {message}.", is_damage=True)
+        deadline = time.monotonic() + _NOTICE_FAILURE_SECONDS
+        while self._failure is None and time.monotonic() < deadline:
+            self._wait(deadline - time.monotonic())
+        if self._failure is None:
+            raise error
+
+    # -- start
+
+    def _check_and_listen(self) -> None:
+        """Run the system checks, lock the stores and bind the sockets. A failure here leaves the stores unchanged."""
+        problems = run_checks(tags=[checks.TAG])
+        if problems:
+            lines = (f"{problem.msg} {problem.hint or ''}".rstrip() for problem in problems)
+            raise StartFailed("\n  ".join(["The node refuses to start:", *lines]))
+        self._lock = StorageLock(self._options.storage_paths)
+        api = bind(self._options.api_listen, "API_LISTEN_ADDR")
+        self._listening.append(api)
+        admin = bind_console(self._options.admin_listen, is_default=not option_text("ADMIN_LISTEN_ADDR", os.environ))
+        self._listening.append(admin)
+        if self._options.cluster_secret is not None:
+            self._cluster = open_cluster_port(self._options.cluster_listen, self._options.public_cluster_addrs)
+            self._listening.append(self._cluster.shards)
+
+    def _prepare(self, failure: Failure | None, record: NodeRecord | None) -> RunningNode:
+        """Open the storage and databases and register the node. The arguments are passed to `NodeStorage.open`."""
+        storage = self._open_storage(failure, record)
+        layout, identity, stores = storage.layout, storage.identity, storage.stores
+        api, admin = self._listening[:2]
+        self._open_databases(storage)
+        origin = Origin(f"node:{identity.node_id}")
+        api_url = self._options.public_api or api.url()
+        admin_url = f"{admin.url()}/admin/"
+        if storage.database is not None:
+            provisioning.provision(
+                layout,
+                endpoints=provisioning.Endpoints(api_url, admin_url, self._options.region),
+                key_ring=KeyRing(*self._options.secret_keys),
+                origin=origin,
+            )
+        cluster_addresses = tuple(str(address) for address in self._cluster.told) if self._cluster else ()
+        records = provisioning.register(
+            identity.node_id,
+            stores,
+            region=self._options.region,
+            api_url=api_url,
+            origin=origin,
+            cell=self._options.cell or "",
+            cluster_addresses=cluster_addresses,
+        )
+        if self._accept_loss and failure is None and storage.database is not None:
+            hold_unknown_shards(storage.database.server.url(REGIONAL_DATABASE), records)
+        self._lost_paths = provisioning.record_faults(identity.node_id, records, self._options.region)
+        node = RunningNode(
+            pid=os.getpid(),
+            node_id=identity.node_id,
+            region=self._options.region,
+            api_address=str(api.address),
+            api_url=api_url,
+            admin_address=str(admin.address),
+            admin_url=admin_url,
+            socket_dir=str(self._make_socket_dir(layout)),
+            redundancy="" if self._cluster else str(choose_profile(len(records)) or "none"),
+            embedded_database=storage.database is not None,
+            stores=records,
+            cluster_addresses=cluster_addresses,
+        )
+        storage.finish_start()
+        node.write(layout)
+        connections.close_all()  # from here on it only supervises
+        return node
+
+    def _open_storage(self, failure: Failure | None, record: NodeRecord | None) -> NodeStorage:
+        """Open the stores and the embedded database, and prepare the primary store for the children."""
+        assert self._lock is not None
+        options = self._options
+        sessions = _CONNECTIONS_BESIDE_WORKERS + options.workers * (
+            options.database_pool_size + _CONNECTIONS_OF_A_WORKER
+        )
+        tuned = dict(setting.split("=", 1) for setting in options.embedded_database_settings)
+
+        def on_failure(found: Failure) -> None:
+            if self._storage is storage and self._failure is None:
+                self._failure = found
+                self._wakeup_writer.send(b"\0")
+
+        storage = NodeStorage(options, self._lock, {**tuned, "max_connections": str(max(100, sessions))}, on_failure)
+        self._storage = storage
+        storage.open(accept_loss=self._accept_loss and failure is None, failure=failure, remembered=record)
+        layout = self._layout = storage.layout
+        make_private_directory(layout.logs)
+        self._configure_logs()
+        metrics_endpoint.prepare_directory(layout.metrics)
+        os.environ[metrics_endpoint.DIRECTORY_VARIABLE] = str(layout.metrics)
+        os.environ[PRIMARY_STORE_VARIABLE] = str(layout.root)
+        for store in (each for each in storage.stores if each.fault):
+            logger.error("Store unavailable", extra={"path": str(store.path), "reason": store.fault})
+        return storage
+
+    def _configure_logs(self) -> None:
+        """Configure logging. Log lines reach the web console only while there is a primary store to write them to."""
+        options, folder = self._options, self._layout.logs if self._layout is not None else None
+        logs.configure(
+            options.log_level,
+            process="supervisor",
+            access_log=options.access_log,
+            form=options.log_format,
+            folder=folder,
+        )
+
+    def _open_databases(self, storage: NodeStorage) -> None:
+        """Connect Django to the databases and apply migrations."""
+        if storage.database is not None:
+            server = storage.database.server
+            self._options = use_embedded(storage.layout, server.url(GLOBAL_DATABASE), server.url(REGIONAL_DATABASE))
+        urls = urls_by_alias(self._options)
+        if storage.database is None:
+            require_fit(urls)
+        refuse_lost_databases(self._options, [store.path for store in storage.stores if not store.fault])
+        point_django_at(urls)
+        install_deployment(self._options)
+        changed = provisioning.migrate(urls)
+        if changed:
+            logger.info("Database migrations applied", extra={"databases": changed})
+
+    def _make_socket_dir(self, layout: Layout) -> Path:
+        """Create the directory for Unix sockets: `run/`, or a private temporary directory if that path is too long."""
+        make_private_directory(layout.run)
+        if len(os.fsencode(layout.run)) <= _SOCKET_DIR_LIMIT_BYTES:
+            return layout.run
+        self._short_socket_dir = tempfile.TemporaryDirectory(prefix="anvil-")
+        return Path(self._short_socket_dir.name)
+
+    def _start_children(self) -> None:
+        assert self._lock is not None
+        sockets = [listening.socket.fileno() for listening in self._listening]
+        load_table = create_load_table(self._options.workers)
+        self._tables.append(load_table)
+        inherited = [*sockets, load_table, *self._lock.descriptors]
+        command = [*_ENTRY, "worker", "--api-fd", str(sockets[0]), "--admin-fd", str(sockets[1])]
+        command += ["--load-fd", str(load_table)]
+        if self._cluster is not None:
+            nonces = create_nonce_table()
+            self._tables.append(nonces)
+            inherited.append(nonces)
+            command += ["--cluster-fd", str(self._cluster.shards.socket.fileno()), "--nonces-fd", str(nonces)]
+        self._children = [
+            Child(f"worker-{slot + 1}", [*command, "--slot", str(slot)], inherited=inherited)
+            for slot in range(self._options.workers)
+        ]
+        for child in self._children:
+            self._start_child(child)
+
+    def _start_steward(self) -> None:
+        """Start the steward. It starts after the workers so that clients are served as early as possible."""
+        assert self._lock is not None
+        command, inherited = [*_ENTRY, "steward"], list(self._lock.descriptors)
+        if self._cluster is not None:
+            gossip = self._cluster.gossip.fileno()
+            command += ["--cluster-fd", str(gossip)]
+            inherited.append(gossip)
+        steward = Child("steward", command, inherited=inherited)
+        self._children.append(steward)
+        self._start_child(steward)
+
+    def _start_child(self, child: Child) -> None:
+        child.start(_environment_of_children())
+        assert child.ready_fd is not None
+        self._selector.register(child.ready_fd, selectors.EVENT_READ, child)
+        logger.info("Process started", extra={"child": child.name, "child_pid": child.pid})
+
+    # -- running
+
+    def _supervise(self, node: RunningNode) -> None:
+        """Keep the children running until a stop signal arrives or `_failure` is set."""
+        assert self._storage is not None
+        self._start_children()
+        serving = False
+        while self._failure is None:
+            due = [child.restart_at for child in self._children if child.restart_at is not None]
+            signals = self._wait(min([5.0, *(at - time.monotonic() for at in due)]))
+            if signals.intersection(_STOP_SIGNALS):
+                logger.info("Draining", extra={"drain_seconds": self._options.drain_seconds})
+                self._failure = None
+                return
+            if signal.SIGHUP in signals:
+                self._reload()
+            self._replace_postgres(self._storage.database)
+            if self._failure is not None:
+                return
+            self._reap_strangers()
+            for child in self._children:
+                if (status := child.exited()) is not None:
+                    self._lost(child, status)
+                if child.restart_at is not None and child.restart_at <= time.monotonic():
+                    self._start_child(child)
+            if not serving and all(child.ready for child in self._children):
+                serving = True
+                self._start_steward()
+                with contextlib.suppress(OSError):  # nobody reads: the node serves all the same
+                    sys.stdout.write(banner(node, self._storage.layout, self._options, self._lost_paths))
+                    sys.stdout.flush()
+
+    def _lost(self, child: Child, status: int) -> None:
+        """Log a child's exit and clean up after it.
+
+        Raises `StartFailed` if no child has ever been ready, so that the operator notices. Otherwise the child will be
+        restarted.
+        """
+        reason = f"signal {signal.Signals(-status).name}" if status < 0 else f"status {status}"
+        logger.error(
+            "Steward exited" if child.name == "steward" else "Worker exited",
+            extra={"child": child.name, "reason": reason},
+        )
+        if child.ready_fd is not None:
+            self._selector.unregister(child.ready_fd)
+            child.close_pipe()
+        assert self._layout is not None
+        with contextlib.suppress(OSError):
+            on_drive(
+                self._layout.root, lambda root: metrics_endpoint.forget_process(child.last_pid, Layout(root).metrics)
+            )
+        if not any(each.was_ready for each in self._children):
+            raise StartFailed(f"{child.name} exited with {reason} before it was ready; see its log lines above.")
+
+    def _replace_postgres(self, database: MirroredServer | None) -> None:
+        """Restart the embedded PostgreSQL server if it has exited. Workers reconnect automatically."""
+        if database is None or database.server.exit_code() is None or self._failure is not None:
+            return
+        logger.error("Embedded PostgreSQL exited", extra={"status": database.server.exit_code()})
+        database.server.stop()
+        self._starting = True  # who wants the node to stop need not wait for a recovery
+        try:
+            database.restart()
+        except EmbeddedPostgresError as error:
+            if database.mirrors is None or not database.mirrors.current():
+                raise StartFailed(f"The embedded PostgreSQL exited and cannot be restarted: {error}") from error
+            self._failure = Failure(str(error))
+        finally:
+            self._starting = False
+
+    def _reap_strangers(self) -> None:
+        """Reap the orphaned processes that the supervisor inherits when it runs as PID 1 in a container."""
+        if os.getpid() != 1:
+            return
+        database = self._storage.database if self._storage is not None else None
+        own = {child.pid for child in self._children} | {database.server.pid if database else None}
+        with contextlib.suppress(ChildProcessError):  # There are no children while all of them await a restart.
+            while (ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT | _WNOTHREAD)) is not None:
+                if ended.si_pid in own:
+                    return  # its owner asks for it next
+                os.waitpid(ended.si_pid, 0)
+
+    def _reload(self) -> None:
+        """Apply the reloadable options from ENV_FILE and NAME_FILE files. If a value is invalid, nothing changes."""
+        try:
+            self._options = load_options(os.environ)
+        except BadOptions as error:
+            logger.error("Configuration reload failed", extra={"problems": error.problems})
+            return
+        logs.set_level(self._options.log_level, access_log=self._options.access_log)
+        for child in self._children:
+            child.send(signal.SIGHUP)
+        logger.info("Configuration reloaded")
+
+    # -- stop
+
+    def _abandon(self) -> NodeRecord | None:
+        """Stop everything that uses the failed storage, undo `_prepare`, and return the node's last record."""
+        assert self._storage is not None
+        record = self._storage.abandon()
+        self._storage = self._layout = None
+        self._configure_logs()
+        if self._end_children(_ABANDON_SECONDS):
+            raise _StopRequested
+        self._children = []
+        while self._tables:
+            os.close(self._tables.pop())
+        connections.close_all()
+        os.environ.clear()
+        os.environ.update(self._environ)
+        self._options = load_options(os.environ)
+        return record
+
+    def _end_children(self, patience_seconds: float) -> bool:
+        """Stop the children, by force after the deadline or a stop signal. Return whether such a signal came."""
+        for child in self._children:
+            child.send(signal.SIGTERM)
+        deadline, is_hurried = time.monotonic() + patience_seconds, False
+        while any(child.pid is not None and child.exited() is None for child in self._children):
+            is_hurried = bool(self._wait(min(1.0, deadline - time.monotonic())).intersection(_STOP_SIGNALS))
+            if is_hurried or time.monotonic() >= deadline:
+                for child in self._children:
+                    child.kill(_ABANDON_SECONDS)
+        for child in self._children:
+            if child.ready_fd is not None:
+                self._selector.unregister(child.ready_fd)
+                child.close_pipe()
+        if self._short_socket_dir is not None:
+            self._short_socket_dir.cleanup()
+            self._short_socket_dir = None
+        return is_hurried
+
+    def _stop(self) -> None:
+        """Drain the children and release the node's resources. This is also safe after a partial start."""
+        for listening in self._listening:
+            listening.socket.close()  # clients are refused once the workers have closed their copies
+        self._end_children(self._options.drain_notice_seconds + self._options.drain_seconds + _BEYOND_DRAIN_SECONDS)
+        if self._storage is not None:
+            self._storage.close()
+        if self._cluster is not None:
+            self._cluster.gossip.close()
+        if self._layout is not None:
+            with contextlib.suppress(OSError):
+                on_drive(self._layout.root, _remove_descriptions)
+        if self._lock is not None:
+            self._lock.release()
+
+    # -- waiting
+
+    def _catch_signals(self) -> None:
+        for end in (self._wakeup, self._wakeup_writer):
+            end.setblocking(False)
+        signal.set_wakeup_fd(self._wakeup_writer.fileno(), warn_on_full_buffer=False)
+        self._selector.register(self._wakeup, selectors.EVENT_READ, None)
+        for sign in (*_STOP_SIGNALS, signal.SIGHUP, signal.SIGCHLD):
+            signal.signal(sign, self._on_signal)
+
+    def _on_signal(self, number: int, _: FrameType | None) -> None:
+        if self._starting and number in _STOP_SIGNALS:
+            raise _StopRequested
+
+    def _wait(self, timeout_seconds: float) -> set[int]:
+        """Wait for an event or the timeout, read the children's readiness messages, and return the signals received."""
+        signals: set[int] = set()
+        for key, _ in self._selector.select(max(0.0, timeout_seconds)):
+            if key.data is None:
+                try:
+                    signals.update(self._wakeup.recv(4096))
+                except BlockingIOError:
+                    continue
+            else:
+                self._selector.unregister(key.fd)
+                key.data.read_ready()
+        return signals
+
+
+def _remove_descriptions(root: Path) -> None:
+    for path in (Layout(root).running_node, Layout(root).database_status):
+        path.unlink(missing_ok=True)
+
+
+def _environment_of_children() -> dict[str, str]:
+    """Return the environment with this code on PYTHONPATH, so that children start from any working directory."""
+    paths = [str(settings.BASE_DIR), os.environ.get("PYTHONPATH", "")]
+    return {**os.environ, "PYTHONPATH": os.pathsep.join(path for path in paths if path)}

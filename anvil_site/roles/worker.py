@@ -1,0 +1,406 @@
+"""The worker process, which serves S3, gRPC, health checks and the console on inherited sockets.
+
+`serve` assembles its components in dependency order. No durable state exists only in a worker.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import contextlib
+import logging
+import os
+import signal
+from collections.abc import AsyncIterator, Coroutine
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from starlette.types import ASGIApp
+
+from anvil_http.grpc.server import GrpcServer, start_grpc
+from anvil_http.limits import Limits, limits_for
+from anvil_http.multiplexer import mux_protocol
+from anvil_site.asgi import ConsoleApplication, api_application
+from anvil_site.configuration.option_definition import BadOptions
+from anvil_site.configuration.option_sources import load_options
+from anvil_site.configuration.options import Options
+from anvil_site.databases.database_urls import to_writable
+from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_site.databases.migration_state import expected_migrations
+from anvil_site.databases.mirrors.status import read_database_status
+from anvil_site.node.cluster.membership import Membership, unheard
+from anvil_site.node.cluster.membership_feed import feed_path, follow
+from anvil_site.node.cluster.peers import peer_application, peer_protocol
+from anvil_site.node.cluster.region_endpoints import RegionEndpoints
+from anvil_site.node.database_access import install_deployment, urls_by_alias
+from anvil_site.node.delegation import open_recorder
+from anvil_site.node.engine import Engine, open_engine
+from anvil_site.node.features.console_store import store_access
+from anvil_site.node.features.embeddings import embeddings_of
+from anvil_site.node.features.notifications import WebhookDesk
+from anvil_site.node.features.search_backend import document_words
+from anvil_site.node.features.statistics import TrafficWriter
+from anvil_site.node.features.watches import open_watches
+from anvil_site.node.processes.http_servers import HttpServers
+from anvil_site.node.processes.load_table import LoadTable
+from anvil_site.node.processes.process_setup import open_files_limit, say_ready, settle_garbage
+from anvil_site.node.processes.running_node import RunningNode
+from anvil_site.node.state.primary_store import find_layout
+from anvil_site.observability import logs
+from anvil_site.observability.metrics_endpoint import Exposition
+from anvil_site.web.authzen import Evaluations
+from anvil_site.web.console_address import ConsoleAddress
+from anvil_site.web.health import HealthApplication, Readiness, database_check, members_check, storage_check
+from control.deployment import install, installed
+from control.directory.invalidation import InvalidationListener
+from control.directory.lookups import DjangoDirectory
+from control.iam.call import Deployment
+from control.iam.dispatcher import DjangoAccounts
+from control.iam.issuers import IssuerKeys
+from control.relations.adapter import DjangoPermissions, DjangoRelations
+from dataplane.crypto.keys import KeyRing
+from dataplane.metadata.statistics.statistics_rows import StatisticsRows
+from dataplane.metadata.tasks.user_lease_rows import UserLeases
+from dataplane.native.authentication import Callers
+from dataplane.native.interceptors import native_interceptors
+from dataplane.native.interceptors.request_id import request_id as native_request_id
+from dataplane.native.services import native_services
+from dataplane.objects.long_reads import LOOKS_IN_A_GRACE
+from dataplane.objects.store import ObjectStore, writable
+from dataplane.personaldb.groups import PersonalDbs
+from dataplane.personaldb.groups import installed as personaldb_is_installed
+from dataplane.runtime.clock import SYSTEM_CLOCK
+from dataplane.search.semantic import SemanticSearches
+from dataplane.search.service import Searches
+from dataplane.search.vectors.store import VectorStore
+from dataplane.tasks.periodic import run_periodically
+from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry.metric_values import keep_writing
+from dataplane.watch.watches import Watches
+from s3gateway.app import S3Gateway
+from s3gateway.regions.relay import Relay
+from s3gateway.regions.relay_header import RelayKeys
+from s3gateway.select.queries import Queries
+from s3gateway.select.queries import installed as select_is_installed
+from s3gateway.services import Services
+from s3gateway.settings import GatewaySettings
+
+logger = logging.getLogger(__name__)
+
+
+async def serve(options: Options, node: RunningNode, arguments: argparse.Namespace) -> None:
+    install_deployment(options)
+    async with AsyncExitStack() as stack:
+        await stack.enter_async_context(_beside(keep_writing(), "write-metrics"))
+        directory, listener = await stack.enter_async_context(_open_directory(options))
+        engine = await stack.enter_async_context(
+            open_engine(options, node, pool_size=options.database_pool_size, buckets_of=directory.bucket_ids)
+        )
+        await stack.enter_async_context(_beside(engine.stores.run(listener.changes), "watch-stores"))
+        await stack.enter_async_context(_beside(_keep_reads(engine, options), "keep-what-is-read"))
+        watches = open_watches(options, engine.metadata.pool)
+        regions = RegionEndpoints(options.region)
+        await regions.look()
+        await stack.enter_async_context(_beside(regions.run(listener.changes), "see-regions"))
+        gateway = await stack.enter_async_context(
+            _open_gateway(options, node, engine, directory, watches=watches, regions=regions)
+        )
+        membership = Membership(waiting=unheard(options))
+        exposition = _exposition(options, node, membership)
+        install(replace(installed(), store=store_access(gateway, node, options), metrics=exposition.render))
+        membership.subscribe(engine.know_peers)
+        if options.cluster_secret is not None:
+            following = follow(feed_path(node.socket_dir), membership.show, listener.hear)
+            await stack.enter_async_context(_beside(following, "follow-members"))
+        readiness = _readiness(options, node, membership, listener)
+        relations = DjangoRelations()
+        stack.callback(relations.close)
+        assert options.jwt_secret is not None  # given with the database URLs, or generated
+        callers = Callers(directory, options.jwt_secret, SYSTEM_CLOCK, gateway.authorizer.condition_values)
+        evaluations = Evaluations(relations, callers)
+        health = _health(node, readiness, exposition)
+        api = _api(options, node, health, gateway, evaluations)
+        limits = _limits(options)
+        socket_path = Path(node.socket_dir) / f"{arguments.name}.grpc"
+        grpc = await stack.enter_async_context(
+            _open_grpc(
+                options,
+                directory,
+                limits,
+                socket_path,
+                relations=relations,
+                gateway=gateway,
+                objects=writable(engine.objects),
+                watches=watches,
+                leases=UserLeases(engine.metadata.pool),
+            )
+        )
+
+        servers = HttpServers(drain_seconds=options.drain_seconds, notice_seconds=options.drain_notice_seconds)
+        servers.add(
+            api,
+            arguments.api_fd,
+            protocol=mux_protocol(limits, grpc.bridge, gateway.refuse),
+            load=LoadTable(arguments.load_fd, slot=arguments.slot, slots=options.workers),
+        )
+        servers.add(ConsoleApplication(), arguments.admin_fd, protocol=None, proxies=options.trusted_proxies)
+        if (cluster_fd := arguments.cluster_fd) is not None:
+            peers = peer_application(options, node, engine.own_stores, arguments.nonces_fd)
+            servers.add(peers, cluster_fd, protocol=peer_protocol(limits, cluster_fd, peers))
+        await _run(servers, readiness, grpc, watches, arguments.ready_fd)
+
+
+@asynccontextmanager
+async def _open_gateway(
+    options: Options,
+    node: RunningNode,
+    engine: Engine,
+    directory: DjangoDirectory,
+    *,
+    watches: Watches,
+    regions: RegionEndpoints,
+) -> AsyncIterator[S3Gateway]:
+    assert options.jwt_secret is not None  # given with the database URLs, or generated
+    async with AsyncExitStack() as stack:
+        settings = _gateway_settings(options, node, regions)
+        relay_keys = RelayKeys.of(options.cluster_secret) if options.cluster_secret else None
+        relay = None
+        if relay_keys is not None and options.cross_region == "proxy":
+            relay = Relay(settings, relay_keys)
+            stack.push_async_callback(relay.close)
+        access_logs = open_recorder(options, engine, directory, settings)
+        stack.push_async_callback(access_logs.close)
+        queries = Queries() if select_is_installed() else None
+        if queries is not None:
+            stack.push_async_callback(queries.close)
+        personal_dbs = None
+        if personaldb_is_installed():
+            personal_dbs = PersonalDbs(engine.metadata.pool, KeyRing(*options.secret_keys))
+            stack.push_async_callback(personal_dbs.close)
+        words = stack.enter_context(document_words(options, engine.metadata.pool))
+        semantic = None
+        if (embeddings := embeddings_of(options)) is not None:
+            stack.callback(embeddings.close)
+            semantic = SemanticSearches(engine.metadata.pool, embeddings)
+        permissions = DjangoPermissions()
+        stack.callback(permissions.close)
+        traffic = TrafficWriter(StatisticsRows(engine.metadata.pool), node.node_id)
+        await stack.enter_async_context(_beside(traffic.run(), "write-statistics"))
+        services = Services(
+            directory,
+            writable(engine.objects),
+            settings,
+            accounts=await stack.enter_async_context(_open_accounts(options, directory)),
+            access_logs=access_logs,
+            webhooks=WebhookDesk(engine.metadata.pool),
+            watches=watches,
+            queries=queries,
+            searches=Searches(engine.metadata.pool, options.jwt_secret, reads=engine.metadata.reads, words=words),
+            semantic=semantic,
+            permissions=permissions,
+            vectors=VectorStore(engine.metadata.pool),
+            personal_dbs=personal_dbs,
+            relay=relay,
+            relay_keys=relay_keys,
+            traffic=traffic.traffic,
+        )
+        yield S3Gateway(services, bind_request_id=logs.request_id.set)
+
+
+def _gateway_settings(options: Options, node: RunningNode, regions: RegionEndpoints) -> GatewaySettings:
+    return GatewaySettings(
+        region=options.region,
+        region_endpoints=regions.urls,
+        accountless_tenant=options.accountless_tenant,
+        domains=options.s3_domains,
+        website_domains=options.s3_website_domains,
+        lists_usable_buckets=options.list_usable_buckets,
+        trusted_proxies=options.trusted_proxies,
+        proxy_tls_version=options.proxy_tls_version,
+        host_id=node.node_id,
+        encrypts_at_rest=options.encrypt_at_rest,
+        archives_need_restore=options.archives_need_restore,
+        workers=options.workers,
+        max_parallel_requests=options.max_requests,
+        transfer_memory_bytes=options.transfer_memory_bytes,
+        segment_bytes=options.segment_bytes,
+        idle_timeout_seconds=options.stall_timeout_seconds,
+        floor_bytes_per_second=options.min_transfer_rate,
+    )
+
+
+def _limits(options: Options) -> Limits:
+    open_files = open_files_limit()
+    limits = limits_for(
+        options.workers,
+        connections=options.max_connections,
+        header_seconds=options.header_timeout_seconds,
+        stall_seconds=options.stall_timeout_seconds,
+        idle_seconds=options.idle_timeout_seconds,
+        watches=options.max_watches,
+        descriptors=open_files,
+    )
+    if limits.max_connections < options.max_connections:
+        logger.warning(
+            "The process may open too few files for MAX_CONNECTIONS: raise `ulimit -n`, or LimitNOFILE of the service",
+            extra={"open_files": open_files, "connections": limits.max_connections},
+        )
+    return limits
+
+
+async def _run(servers: HttpServers, readiness: Readiness, grpc: GrpcServer, watches: Watches, ready_fd: int) -> None:
+    """Serve until SIGTERM, then drain. HTTP and gRPC health checks report the drain while requests in flight finish."""
+    stop = asyncio.Event()
+    loop = asyncio.get_running_loop()
+    loop.add_signal_handler(signal.SIGTERM, stop.set)
+    loop.add_signal_handler(signal.SIGHUP, _reload, servers)
+    async with asyncio.TaskGroup() as group:
+        group.create_task(servers.serve())
+        await servers.started()
+        settle_garbage()
+        say_ready(ready_fd)
+        await stop.wait()
+        readiness.drain()
+        watches.close()
+        await grpc.drain()
+        await servers.drain()
+        grpc.end_watches()
+
+
+def _reload(servers: HttpServers) -> None:
+    """Reload the configuration and apply the options that can change at run time."""
+    try:
+        fresh = load_options(os.environ)
+    except BadOptions:
+        return  # the supervisor logs it once for all
+    logs.set_level(fresh.log_level, access_log=fresh.access_log)
+    servers.set_drain_seconds(fresh.drain_seconds, notice_seconds=fresh.drain_notice_seconds)
+
+
+@asynccontextmanager
+async def _beside(work: Coroutine[Any, Any, None], name: str) -> AsyncIterator[None]:
+    """Run `work` as a background task and cancel it when the context exits."""
+    task = asyncio.create_task(work, name=name)
+    try:
+        yield
+    finally:
+        task.cancel()
+        with contextlib.suppress(asyncio.CancelledError):
+            await task
+
+
+async def _keep_reads(engine: Engine, options: Options) -> None:
+    """Periodically protect the data of reads in progress from deletion, until cancelled."""
+    every_seconds = max(0.1, options.delete_grace_seconds / LOOKS_IN_A_GRACE)
+    job = PeriodicJob("keep-what-is-read", engine.objects.keep_what_is_read, every_seconds)
+    await run_periodically(job, asyncio.Event())
+
+
+@asynccontextmanager
+async def _open_directory(options: Options) -> AsyncIterator[tuple[DjangoDirectory, InvalidationListener]]:
+    """Yield the directory and the listener that invalidates its cache."""
+    deployment = installed()
+    directory = DjangoDirectory(
+        key_ring=deployment.key_ring,
+        regional=deployment.regional,
+        ttl_seconds=options.metadata_cache_ttl_seconds,
+        accountless_tenant=options.accountless_tenant,
+    )
+    url, direct_url = urls_by_alias(options)[GLOBAL_ALIAS], options.global_database_direct_url or ""
+    listener = InvalidationListener(url, directory, listen_url=to_writable(direct_url) if direct_url else "")
+    try:
+        async with _beside(listener.run(), "invalidation-listener"):
+            yield directory, listener
+    finally:
+        directory.close()
+
+
+@asynccontextmanager
+async def _open_accounts(options: Options, directory: DjangoDirectory) -> AsyncIterator[DjangoAccounts]:
+    """Yield the service that implements the IAM and STS APIs."""
+    deployment = Deployment(installed().key_ring, options.accountless_tenant)
+    accounts = DjangoAccounts(deployment, IssuerKeys(options.oidc_plain_http_issuers), directory.forget)
+    try:
+        yield accounts
+    finally:
+        accounts.close()
+
+
+@asynccontextmanager
+async def _open_grpc(
+    options: Options,
+    directory: DjangoDirectory,
+    limits: Limits,
+    socket_path: Path,
+    *,
+    relations: DjangoRelations,
+    gateway: S3Gateway,
+    objects: ObjectStore,
+    watches: Watches,
+    leases: UserLeases,
+) -> AsyncIterator[GrpcServer]:
+    """Run the gRPC server of the native API.
+
+    On exit it reports NOT_SERVING and ends its calls before the engine closes.
+    """
+    assert options.jwt_secret is not None  # given with the database URLs, or generated
+    logs.also_read(native_request_id)
+    services = native_services(
+        directory,
+        options.jwt_secret,
+        SYSTEM_CLOCK,
+        relations,
+        authorizer=gateway.authorizer,
+        objects=objects,
+        watches=watches,
+        leases=leases,
+    )
+    server = await start_grpc(socket_path, services, native_interceptors(), limits)
+    try:
+        yield server
+    finally:
+        await server.stop(grace_seconds=1.0)
+
+
+def _readiness(
+    options: Options, node: RunningNode, membership: Membership, listener: InvalidationListener
+) -> Readiness:
+    urls = urls_by_alias(options)
+    return Readiness(
+        {
+            "global_database": database_check(
+                urls[GLOBAL_ALIAS], expected_migrations(GLOBAL_ALIAS), remark=lambda: listener.trouble
+            ),
+            "regional_database": database_check(urls[REGIONAL_ALIAS], expected_migrations(REGIONAL_ALIAS)),
+            "storage": storage_check(node.stores),
+            "members": members_check(membership.alive, lambda: membership.waiting, lambda: membership.apart),
+        }
+    )
+
+
+def _api(options: Options, node: RunningNode, health: ASGIApp, gateway: ASGIApp, evaluations: ASGIApp) -> ASGIApp:
+    domains = (*options.s3_domains, *options.s3_website_domains)
+    console = ConsoleAddress(
+        node.api_address, node.admin_address, options.admin_allowed_hosts, options.admin_trusted_origins
+    )
+    return api_application(health, gateway, evaluations, bucket_domains=domains, console_url=console.url_for)
+
+
+def _exposition(options: Options, node: RunningNode, membership: Membership) -> Exposition:
+    layout = find_layout(options.storage_paths)
+    return Exposition(
+        region=options.region,
+        supervisor_pid=node.pid,
+        directory=layout.metrics,
+        members=lambda: membership.states,
+        database=lambda: read_database_status(layout),
+    )
+
+
+def _health(node: RunningNode, readiness: Readiness, exposition: Exposition) -> ASGIApp:
+    about: dict[str, object] = {"node_id": node.node_id, "region": node.region, "stores": len(node.stores)}
+    if node.redundancy:
+        about["redundancy"] = node.redundancy
+    return HealthApplication(readiness, exposition, about=about, supervisor_pid=node.pid)

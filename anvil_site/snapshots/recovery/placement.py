@@ -1,0 +1,91 @@
+"""Determines the shard locations to record for a blob, based on the shards found during a recovery."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+from uuid import UUID
+
+from dataplane.contracts.values import StoreRecord
+from dataplane.placement.domains import spread
+from dataplane.placement.rendezvous import ranked
+
+
+class Coding(NamedTuple):
+    """One set of shards of a blob. Re-encoding gives a blob another one."""
+
+    shards_id: UUID
+    k: int
+    m: int
+
+
+class Sighting(NamedTuple):
+    coding: Coding
+    shard_index: int
+    store: int
+
+
+@dataclass(frozen=True, slots=True)
+class Adoption:
+    coding: Coding
+    stores: tuple[int, ...]
+    found: int
+    """The number of shards that were found."""
+    unchecked: int
+    """The number of missing shards that may be on stores that were not scanned."""
+
+    @property
+    def is_readable(self) -> bool:
+        return self.found >= self.coding.k
+
+    @property
+    def is_complete(self) -> bool:
+        return self.found == len(self.stores)
+
+
+def adopt(
+    coding: Coding,
+    stores: Sequence[int],
+    sightings: Iterable[Sighting],
+    *,
+    region: Mapping[int, StoreRecord],
+    unchecked: Collection[int],
+) -> Adoption:
+    """Return the placement that makes the most of the shards that were found.
+
+    `coding` and `stores` are what the snapshot says. They are kept unless the shards are elsewhere, or another coding
+    is readable and has more shards to spare.
+    """
+    places: dict[Coding, dict[int, list[int]]] = defaultdict(lambda: defaultdict(list))
+    for sighting in sightings:
+        places[sighting.coding][sighting.shard_index].append(sighting.store)
+    best = coding
+    for other in sorted(places):
+        spare = len(places[other]) - other.k
+        if spare >= 0 and spare > len(places[best]) - best.k:
+            best = other
+    before = dict(enumerate(stores)) if best == coding else {}
+    placed = {
+        index: before[index] if before.get(index) in found else min(found) for index, found in places[best].items()
+    }
+    missing = [index for index in range(best.k + best.m) if index not in placed]
+    for index in missing:
+        if index in before and before[index] not in placed.values():
+            placed[index] = before[index]
+    if homeless := [index for index in missing if index not in placed]:
+        placed |= zip(homeless, _free_stores(best, len(homeless), list(placed.values()), region), strict=True)
+    return Adoption(
+        best,
+        tuple(placed[index] for index in sorted(placed)),
+        found=len(placed) - len(missing),
+        unchecked=sum(placed[index] in unchecked for index in missing),
+    )
+
+
+def _free_stores(coding: Coding, count: int, used: Sequence[int], region: Mapping[int, StoreRecord]) -> list[int]:
+    """Choose the stores on which repair rebuilds missing shards. Stores are shared only if there are too few."""
+    taken = [region[number] for number in used if number in region]
+    chosen = [store.number for store in spread(ranked(coding.shards_id.bytes, region.values()), count, taken)]
+    return [*chosen, *(used[place % len(used)] for place in range(count - len(chosen)))]

@@ -1,0 +1,223 @@
+"""Serves the liveness, readiness, health and metrics endpoints: `/`, `/ready`, `/health*` and `/metrics`.
+
+A check is an async callable that returns a detail message or raises `CheckFailed`. Results are shared between
+concurrent requests and cached for a second, so frequent probes are cheap.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import time
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import psycopg
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route, Router
+from starlette.types import Receive, Scope, Send
+
+from anvil_site import __version__
+from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, missing_migrations
+from anvil_site.observability.logs import clean_text
+from anvil_site.observability.metrics_endpoint import CONTENT_TYPE, Exposition
+from anvil_site.observability.process_statistics import age_seconds
+from dataplane.contracts.values import StoreRecord
+from dataplane.shards.store_health import StoreProber
+
+KEEP_SECONDS = 1.0
+CHECK_TIMEOUT_SECONDS = 3.0
+ONE_SERVER_TIMEOUT_SECONDS = 2
+"""The connection timeout for each server in a database URL, which leaves time to try the next one."""
+STORE_TIMEOUT_SECONDS = 2.0
+"""The timeout for probing a store. It is below the check's timeout, so one hung drive does not fail the check."""
+_DETAIL_LIMIT_CHARACTERS = 300
+_NO_STORE = {"cache-control": "no-store"}
+
+Check = Callable[[], Awaitable[str]]
+
+HEALTH_PATHS = frozenset({"/", "/ready", "/health", "/health/live", "/health/ready", "/metrics"})
+
+
+class CheckFailed(Exception):
+    """A health check failed. The message describes the problem to the operator."""
+
+
+@dataclass(frozen=True, slots=True)
+class CheckResult:
+    ok: bool
+    detail: str
+    milliseconds: float
+
+
+class Readiness:
+    """Runs the readiness checks concurrently, each with a timeout, and caches the results for `keep_seconds`."""
+
+    def __init__(self, checks: Mapping[str, Check], *, keep_seconds: float = KEEP_SECONDS) -> None:
+        self._checks = dict(checks)
+        self._keep_seconds = keep_seconds
+        self._lock = asyncio.Lock()
+        self._results: dict[str, CheckResult] = {}
+        self._checked_at = float("-inf")
+        self._draining = False
+
+    def drain(self) -> None:
+        """Report the node as not ready from now on, while it finishes its in-flight requests."""
+        self._draining = True
+
+    async def results(self) -> dict[str, CheckResult]:
+        async with self._lock:
+            if time.monotonic() - self._checked_at > self._keep_seconds:
+                results = await asyncio.gather(*(_run(check) for check in self._checks.values()))
+                self._results = dict(zip(self._checks, results, strict=True))
+                self._checked_at = time.monotonic()
+        if self._draining:
+            return {"serving": CheckResult(False, "the node is draining", 0.0), **self._results}
+        return self._results
+
+
+async def _run(check: Check) -> CheckResult:
+    started_at = time.monotonic()
+    try:
+        async with asyncio.timeout(CHECK_TIMEOUT_SECONDS):
+            detail, ok = await check(), True
+    except TimeoutError:
+        detail, ok = f"no answer within {CHECK_TIMEOUT_SECONDS:g} s", False
+    except Exception as error:  # whatever it is, this check failed
+        detail, ok = clean_text(str(error)) or type(error).__name__, False
+    milliseconds = round((time.monotonic() - started_at) * 1000, 1)
+    return CheckResult(ok, " ".join(detail.split())[:_DETAIL_LIMIT_CHARACTERS], milliseconds)
+
+
+class HealthApplication:
+    """The ASGI application that serves `HEALTH_PATHS`."""
+
+    def __init__(
+        self,
+        readiness: Readiness,
+        exposition: Exposition,
+        *,
+        about: Mapping[str, Any],
+        supervisor_pid: int,
+    ) -> None:
+        """Create the application.
+
+        `/health` publishes `about` (node id, region and so on), which must not contain secrets.
+        """
+        self._readiness = readiness
+        self._exposition = exposition
+        self._about = dict(about)
+        self._supervisor_pid = supervisor_pid
+        self._router = Router(
+            [
+                Route("/", self._live),
+                Route("/health/live", self._live),
+                Route("/ready", self._ready),
+                Route("/health/ready", self._ready),
+                Route("/health", self._summary),
+                Route("/metrics", self._metrics),
+            ],
+            redirect_slashes=False,
+        )
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await self._router(scope, receive, send)
+
+    async def _live(self, request: Request) -> Response:
+        return _json_response({"status": "alive"})
+
+    async def _ready(self, request: Request) -> Response:
+        results = await self._readiness.results()
+        ready = all(result.ok for result in results.values())
+        return _json_response(_document(ready, results), 200 if ready else 503)
+
+    async def _summary(self, request: Request) -> Response:
+        results = await self._readiness.results()
+        document = {
+            **_document(all(result.ok for result in results.values()), results),
+            "version": __version__,
+            "uptime_seconds": round(age_seconds(self._supervisor_pid), 1),
+            **self._about,
+        }
+        return _json_response(document)
+
+    async def _metrics(self, request: Request) -> Response:
+        return Response(await self._exposition.page(), headers=_NO_STORE, media_type=CONTENT_TYPE)
+
+
+def _document(ready: bool, results: Mapping[str, CheckResult]) -> dict[str, Any]:
+    return {
+        "status": "ready" if ready else "not ready",
+        "checks": {
+            name: {"ok": result.ok, "detail": result.detail, "milliseconds": result.milliseconds}
+            for name, result in results.items()
+        },
+    }
+
+
+def _json_response(document: Mapping[str, Any], status: int = 200) -> Response:
+    """Return `document` as one line of JSON. `JSONResponse` would omit the spaces, which probes may match on."""
+    return Response(json.dumps(document) + "\n", status, _NO_STORE, "application/json")
+
+
+# -- the checks
+
+
+def database_check(url: str, expected: frozenset[Migration], *, remark: Callable[[], str] = str) -> Check:
+    """Return a check that the database responds and has all `expected` migrations.
+
+    `remark` returns extra text for the detail message, or "".
+    """
+
+    async def check() -> str:
+        try:
+            connection = await psycopg.AsyncConnection.connect(
+                url, autocommit=True, connect_timeout=ONE_SERVER_TIMEOUT_SECONDS, prepare_threshold=None
+            )
+        except psycopg.OperationalError as error:
+            raise CheckFailed(f"cannot connect: {error}") from error
+        async with connection:
+            try:
+                cursor = await connection.execute(APPLIED_QUERY)
+                applied = [(str(app), str(name)) for app, name in await cursor.fetchall()]
+            except psycopg.errors.UndefinedTable:
+                raise CheckFailed("no migration has been applied") from None
+        missing = missing_migrations(expected, applied)
+        if missing:
+            names = ", ".join(f"{app}.{name}" for app, name in missing[:3])
+            raise CheckFailed(f"{len(missing)} migrations are not applied: {names}")
+        return "; ".join(filter(None, ("answers", "migrations applied", remark())))
+
+    return check
+
+
+def storage_check(stores: Sequence[StoreRecord]) -> Check:
+    """Return a check that at least one store is writable. Its detail message lists those that are not."""
+    prober = StoreProber(stores, timeout_seconds=STORE_TIMEOUT_SECONDS)
+
+    async def check() -> str:
+        faults = await prober.faults()
+        bad = "; ".join(f"{store.path}: {faults[store.number].detail}" for store in stores if store.number in faults)
+        if len(faults) == len(stores):
+            raise CheckFailed(f"no store is writable: {bad}")
+        return f"{len(stores) - len(faults)} of {len(stores)} stores writable" + (f"; not {bad}" if bad else "")
+
+    return check
+
+
+def members_check(alive: Callable[[], int], waiting: Callable[[], str], apart: Callable[[], int]) -> Check:
+    """Return a check that the node has joined its cluster, even as the only member.
+
+    `waiting` returns the reason why it has not joined, or "". `apart` returns the number of unreachable peers.
+    """
+
+    async def check() -> str:
+        if reason := waiting():
+            raise CheckFailed(reason)
+        members = alive()
+        said = f"{members} member{'s' if members != 1 else ''}"
+        return f"{said}; unreachable: {missing} more (anvil cluster status)" if (missing := apart()) else said
+
+    return check

@@ -1,0 +1,198 @@
+"""`make bench`: measures a fresh node, alone or beside other S3 endpoints, and writes the figures as Markdown.
+
+Examples:
+
+    make bench
+    make bench ARGS="--stores 6 --sizes 1m,64m --operations put,get"
+    make bench ARGS="--nodes 3,6 --sizes 1m,64m --operations put,get"
+    make bench ARGS="--target other=http://127.0.0.1:9000,access_key=K,secret_key=S"
+    make bench ARGS="--operations none --listing 1000000"
+    make bench PEERS=minio,juicefs,seaweedfs ARGS="--quick"
+"""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+import sys
+import tempfile
+from pathlib import Path
+
+from benchmarks.bench import comparison, listing, report
+from benchmarks.bench.cells import OPERATIONS, Bench, Body, Cell, Limits
+from benchmarks.bench.loadgen import Driver, binary
+from benchmarks.bench.peers import HELP as PEERS_HELP
+from benchmarks.bench.peers import parse_peers
+from benchmarks.bench.started import Started, Wanted, node_names, started
+from benchmarks.bench.target import HELP, Target, TargetRefused, parse_target
+from tests.support.node_process import ROOT, NodeFailed
+
+BESIDE_PEERS = {"stores": "1,6", "sizes": "1k,64k,1m,16m,256m", "operations": "put,get", "seconds": 3.0}
+"""Unless the command line says otherwise."""
+QUICK = {"sizes": "1k,64k,1m,16m", "seconds": 1.5, "most_requests": 10_000}
+SIZE_UNITS = {"k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
+
+
+def parse_size(text: str) -> int:
+    unit = SIZE_UNITS.get(text[-1:].lower())
+    digits = text[:-1] if unit else text
+    if not digits.isdigit():
+        raise argparse.ArgumentTypeError(f"{text!r} is not a size; write 1k, 64k, 1m or a number of bytes")
+    return int(digits) * (unit or 1)
+
+
+def parse_sizes(text: str) -> list[int]:
+    return [parse_size(one) for one in text.split(",")]
+
+
+def parse_counts(text: str) -> list[int]:
+    if not all(one.isdigit() and int(one) for one in text.split(",")):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a list of numbers; write 1,16")
+    return [int(one) for one in text.split(",")]
+
+
+def parse_operations(text: str) -> list[str]:
+    asked = [] if text == "none" else text.split(",")
+    if set(asked) - set(OPERATIONS):
+        raise argparse.ArgumentTypeError(f"{text!r}: choose from {','.join(OPERATIONS)}, or none")
+    return asked
+
+
+def arguments() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="make bench ARGS=...", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--target", action="append", default=[], type=parse_target, metavar="TARGET", help=HELP)
+    parser.add_argument("--no-node", action="store_true", help="start no node; the first --target is the yardstick")
+    parser.add_argument("--peers", type=parse_peers, default={}, metavar="NAME,...", help=PEERS_HELP)
+    parser.add_argument("--quick", action="store_true", help=f"shorter rounds: {QUICK}")
+    parser.add_argument(
+        "--stores",
+        type=parse_counts,
+        default="1",
+        help="stores of the started node (default 1; 6 makes 4+2); 1,6 starts one of each",
+    )
+    parser.add_argument(
+        "--nodes", type=parse_counts, default=[], help="also clusters of so many nodes each, by `make cluster`: 3,6"
+    )
+    parser.add_argument("--workers", type=int, default=2, help="worker processes of the started node (default 2)")
+    parser.add_argument("--directory", type=Path, help="where its data lives (default: a temporary directory)")
+    parser.add_argument("--operations", type=parse_operations, default=list(OPERATIONS), help="default: all four")
+    parser.add_argument("--sizes", type=parse_sizes, default="1k,64k,1m,64m", help="default: 1k,64k,1m,64m")
+    parser.add_argument("--clients", type=parse_counts, default="1,16", help="default: 1,16")
+    parser.add_argument("--seconds", type=float, default=5, help="of one cell on one target in one round (default 5)")
+    parser.add_argument("--rounds", type=int, default=3, help="the median of so many counts (default 3)")
+    parser.add_argument("--most-requests", type=int, default=40_000, help="of one cell, target and round")
+    parser.add_argument("--most-bytes", type=parse_size, default="2g", help="of one cell, target and round")
+    parser.add_argument("--listing", type=int, default=0, metavar="KEYS", help="also list a bucket of so many keys")
+    parser.add_argument("--output", type=Path, help="write the Markdown here as well")
+    return parser
+
+
+def parsed(given: list[str]) -> tuple[argparse.ArgumentParser, argparse.Namespace]:
+    """What the command line names wins over `QUICK`, and that over `BESIDE_PEERS`."""
+    parser = arguments()
+    asked = parser.parse_args(given)
+    parser.set_defaults(**(BESIDE_PEERS if asked.peers else {}) | (QUICK if asked.quick else {}))
+    return parser, parser.parse_args(given)
+
+
+def show(cell: Cell, collected: list[Cell]) -> None:
+    collected.append(cell)
+    for row in report.rows(cell):
+        print(report.table_line(row), flush=True)
+    for line in report.failures(cell)[:3]:
+        print(f"  ! {line}", file=sys.stderr, flush=True)
+
+
+def run(options: argparse.Namespace, targets: list[Target], scratch: Path) -> list[Cell]:
+    driver = Driver(binary(ROOT / ".cache" / "bench"), scratch)
+    body = Body(scratch / "body", max(options.sizes))
+    limits = Limits(options.seconds, options.most_requests, options.most_bytes)
+    cells: list[Cell] = []
+    for target in targets:
+        target.make_bucket()
+    print("\n".join(report.table_head()), flush=True)
+    bench = Bench(targets, driver, body, limits, options.rounds)
+    for cell in bench.run(options.operations, options.sizes, options.clients):
+        show(cell, cells)
+    for target in targets:
+        if not target.disposable:
+            target.remove_bucket()
+    if options.listing:
+        for target in targets:
+            target.bucket += "-listing"
+            target.make_bucket()
+            listing.fill(target, driver, options.listing)
+        for cell in listing.measure(
+            targets, driver, options.listing, clients=options.clients, seconds=options.seconds, rounds=options.rounds
+        ):
+            show(cell, cells)
+    return cells
+
+
+def about(options: argparse.Namespace, servers: Started) -> list[str]:
+    """Sentences about what was measured."""
+    said = []
+    if not options.no_node:
+        said.append(
+            f"Nodes with {' and '.join(map(str, options.stores))} store(s), {options.workers} workers, defaults."
+        )
+    measured = {target.name for target in servers.peers}
+    said += [f"{peer.name}: {peer.about}." for peer in options.peers if peer.name in measured]
+    return [*said, *servers.missing]
+
+
+def main() -> int:
+    parser, options = parsed(sys.argv[1:])
+    stores = [] if options.no_node else options.stores
+    if options.no_node and not (options.target or options.nodes or options.peers):
+        parser.error("--no-node needs at least one --target, --peers or --nodes")
+    names = [*node_names(stores), *(peer.name for peer in options.peers), *(target.name for target in options.target)]
+    if len(set(names)) != len(names):
+        parser.error(f"every target needs a name of its own, and these are {', '.join(names)}")
+    wanted = Wanted(stores, options.workers, options.nodes, options.peers)
+    with tempfile.TemporaryDirectory(prefix="anvil-bench-") as made, tempfile.TemporaryDirectory(dir=ram()) as scratch:
+        try:
+            with started(wanted, options.directory or Path(made), disposable=not options.directory) as servers:
+                for line in servers.missing:
+                    print(f"bench: {line}", file=sys.stderr)
+                cells = run(options, [*servers.own, *servers.peers, *options.target], Path(scratch))
+        except (TargetRefused, NodeFailed) as problem:
+            print(f"bench: {problem}", file=sys.stderr)
+            return 1
+    compared: list[str] = []
+    if options.peers:
+        others = [target.name for target in (*servers.peers, *options.target)]
+        compared = comparison.table(cells, [target.name for target in servers.own], others)
+        print("\n".join(["", *compared]))
+    text = report.document(shown_command(sys.argv[1:]), about(options, servers), compared, cells)
+    if options.output:
+        options.output.write_text(text)
+    return 1 if any(report.failures(cell) for cell in cells) else 0
+
+
+def shown_command(given: list[str]) -> str:
+    """The command to repeat this run, without secrets and without paths of this machine."""
+    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+    parser.add_argument("--peers")
+    parser.add_argument("--output")
+    parser.add_argument("--directory")
+    known, others = parser.parse_known_args(given)
+    shown = ["make bench"]
+    if known.peers:
+        shown.append(f"PEERS={','.join(one.partition('=')[0] for one in known.peers.split(','))}")
+    if others:
+        others = [part.partition(",")[0] + ",..." if "secret_key=" in part else part for part in others]
+        shown.append(f"ARGS={shlex.quote(' '.join(others))}")
+    return " ".join(shown)
+
+
+def ram() -> str | None:
+    """A directory in memory for the driver's files, where there is one."""
+    shm = Path("/dev/shm")
+    return str(shm) if shm.is_dir() else None
+
+
+if __name__ == "__main__":
+    sys.exit(main())

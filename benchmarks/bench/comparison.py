@@ -1,0 +1,33 @@
+"""One line a cell, our nodes beside other servers: requests a second, the ratio to each other server, CPU time."""
+
+from __future__ import annotations
+
+from benchmarks.bench import report
+from benchmarks.bench.cells import Cell, Sample
+
+
+def table(cells: list[Cell], own: list[str], others: list[str]) -> list[str]:
+    """A ratio has a figure for each of our nodes, in the order of their columns."""
+    names = [*own, *others]
+    ratios = [f"ours : {other}" for other in others]
+    head = ("", "clients", *(f"{name}, /s" for name in names), *ratios, *(f"{name}, CPU ms" for name in names))
+    lines = [report.table_line(head), "|---|" + "--:|" * (len(head) - 1)]
+    for cell in cells:
+        samples = [cell.samples[name] for name in names]
+        fields = [report.label(cell), str(cell.clients), *map(_rate, samples)]
+        for other in others:
+            fields.append(", ".join(report.ratio(cell.samples[name], cell.samples[other]) for name in own))
+        lines.append(report.table_line((*fields, *map(_cpu, samples))))
+    return lines
+
+
+def _rate(samples: list[Sample]) -> str:
+    return _shown(report.middle(samples, lambda sample: sample.outcome.requests_per_second))
+
+
+def _cpu(samples: list[Sample]) -> str:
+    return _shown(report.middle(samples, lambda sample: sample.cpu_ms_per_request))
+
+
+def _shown(value: float) -> str:
+    return report.show_number(value) if value else "-"

@@ -1,0 +1,94 @@
+"""The listener of a node with handlers that do nothing: what HTTP/1.1 and gRPC cost by themselves.
+
+    python -m benchmarks.empty_server SIZE        # prints its port, ends with its standard input
+
+Answers a GET or GetObject with SIZE bytes, and takes what a PUT or PutObject sends.
+"""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from typing import Any, NamedTuple
+
+from dataplane.native.interceptors.call_wrapper import NativeInterceptor
+from dataplane.native.v1 import objects_pb2 as messages
+from dataplane.native.v1 import objects_pb2_grpc
+from dataplane.native.zero_copy import LONG_BYTES, long_message
+from tests.support.listener import listening
+
+_DATA = messages.GetObjectResponse.DATA_FIELD_NUMBER
+_MOST_BYTES = 1 << 20
+"""Of a message."""
+
+
+class EmptyNode(NamedTuple):
+    """As much of `RunningNode` as clients need."""
+
+    port: int
+    access_key: str = "A" * 20
+    secret_key: str = "s" * 40
+
+
+class _Service(NamedTuple):
+    name: str
+    add_to: Callable[[Any], None]
+
+
+class _Objects(objects_pb2_grpc.ObjectServiceServicer):
+    def __init__(self, body: bytes) -> None:
+        self._body = body
+
+    async def PutObject(self, requests: AsyncIterator[Any], _context: Any) -> messages.PutObjectResponse:
+        async for _ in requests:
+            pass
+        return messages.PutObjectResponse()
+
+    async def GetObject(self, _request: messages.GetObjectRequest, context: Any) -> None:
+        body = memoryview(self._body)
+        if len(body) < LONG_BYTES:
+            await context.write_last(messages.GetObjectResponse(data=self._body))
+            return
+        for start in range(0, len(body), _MOST_BYTES):
+            write = context.write if start + _MOST_BYTES < len(body) else context.write_last
+            await write(long_message(b"", _DATA, body[start : start + _MOST_BYTES]))
+
+
+def _app(body: bytes) -> Callable[[Any, Any, Any], Awaitable[None]]:
+    async def app(scope: Any, receive: Any, send: Any) -> None:
+        if scope["type"] != "http":
+            return
+        while scope["method"] == "PUT" and (await receive()).get("more_body"):
+            pass
+        content = body if scope["method"] == "GET" else b""
+        headers = [(b"content-length", b"%d" % len(content))]
+        await send({"type": "http.response.start", "status": 200, "headers": headers})
+        await send({"type": "http.response.body", "body": content})
+
+    return app
+
+
+@contextmanager
+def empty_server(size: int) -> Iterator[EmptyNode]:
+    command = [sys.executable, "-m", "benchmarks.empty_server", str(size)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        assert process.stdin is not None and process.stdout is not None
+        yield EmptyNode(int(process.stdout.readline()))
+        process.stdin.close()
+
+
+def main() -> None:
+    body = bytes(int(sys.argv[1]))
+    service = _Service(
+        "anvil.v1.ObjectService",
+        lambda server: objects_pb2_grpc.add_ObjectServiceServicer_to_server(_Objects(body), server),  # type: ignore[no-untyped-call]
+    )
+    with listening(_app(body), services=[service], interceptors=[NativeInterceptor()]) as running:
+        print(running.port, flush=True)
+        sys.stdin.read()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,136 @@
+"""What a node costs that nobody uses: CPU time and wake-ups of its processes, and statements sent to PostgreSQL.
+
+    python -m benchmarks.idle_cost [--seconds 60] [--settle 60] [--statements 10]
+
+CPU time is read first, then statements are logged for as long and counted: the log costs time of its own.
+"""
+
+from __future__ import annotations
+
+import argparse
+import re
+import tempfile
+import time
+from collections import Counter
+from dataclasses import dataclass
+from pathlib import Path
+
+import psycopg
+
+from anvil_site.databases.postgres import running_socket_dir, socket_url
+from benchmarks.bench.process_cost import TICKS_PER_SECOND, children
+from tests.support.node_process import running_node
+
+ENTRY = re.compile(r"^[-\d]+ [:.\d]+ UTC \[\d+\] ", re.MULTILINE)
+STATEMENT = re.compile(r"LOG:  (?:statement|execute [^:]*): (.*)", re.DOTALL)
+ROLES = {"worker": "workers", "steward": "steward", "postgres": "PostgreSQL"}
+
+
+def let_pass(seconds: float) -> None:
+    """The time itself is what is measured here: there is no condition to wait for."""
+    end = time.monotonic() + seconds
+    while (left := end - time.monotonic()) > 0:
+        time.sleep(left)
+
+
+@dataclass(frozen=True, slots=True)
+class Use:
+    cpu_seconds: float = 0.0
+    wakeups: int = 0
+
+    def __add__(self, other: Use) -> Use:
+        return Use(self.cpu_seconds + other.cpu_seconds, self.wakeups + other.wakeups)
+
+
+def role_of(pid: int) -> str:
+    """What a process is for, by its command line."""
+    words = Path(f"/proc/{pid}/cmdline").read_text().replace("\0", " ").split()
+    if any("postgres" in word for word in words[:1]):
+        return "PostgreSQL"
+    return next((ROLES[word] for word in words if word in ROLES), "supervisor")
+
+
+def use_by_role(root: int) -> dict[str, Use]:
+    """Since the processes began. Those that ended count where they were awaited."""
+    found: dict[str, Use] = {}
+    for pid in _family(root):
+        try:
+            role, wakeups = role_of(pid), _wakeups(pid)
+            fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        except OSError:  # gone since the listing
+            continue
+        cpu_seconds = sum(int(field) for field in fields[11:15]) / TICKS_PER_SECOND
+        found[role] = found.get(role, Use()) + Use(cpu_seconds, wakeups)
+    return found
+
+
+def _family(pid: int) -> list[int]:
+    return [pid, *(each for child in children(pid) for each in _family(child))]
+
+
+def _wakeups(pid: int) -> int:
+    """How often its threads gave up a processor because they had nothing to do."""
+    return sum(
+        int(line.split()[1])
+        for status in Path(f"/proc/{pid}/task").glob("*/status")
+        for line in status.read_text().splitlines()
+        if line.startswith("voluntary_ctxt_switches")
+    )
+
+
+def logged_statements(storage: Path, seconds: float) -> Counter[str]:
+    """What the node's own PostgreSQL is asked within `seconds`; nothing of ours."""
+    sockets = running_socket_dir(storage / "postgres")
+    assert sockets is not None
+    log = storage / "postgres" / "server.log"
+    with psycopg.connect(socket_url(sockets, "postgres"), autocommit=True) as connection:
+        _log_all(connection, "all")
+        connection.execute("SET log_statement = 'none'")
+        let_pass(1)  # each process of the server reads its settings anew when it is next asked
+        start = log.stat().st_size
+        let_pass(seconds)
+        end = log.stat().st_size
+        _log_all(connection, "none")
+    with log.open("rb") as file:
+        file.seek(start)
+        text = file.read(end - start).decode(errors="replace")
+    logged = [found for entry in ENTRY.split(text) if (found := STATEMENT.match(entry))]
+    return Counter(" ".join(found[1].split()) for found in logged)
+
+
+def _log_all(connection: psycopg.Connection[tuple[object, ...]], which: str) -> None:
+    connection.execute(f"ALTER SYSTEM SET log_statement = '{which}'")
+    connection.execute("SELECT pg_reload_conf()")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seconds", type=float, default=60.0, help="how long each measurement takes")
+    parser.add_argument("--settle", type=float, default=60.0, help="how long the node is left alone before")
+    parser.add_argument("--statements", type=int, default=0, help="show so many of the most frequent statements")
+    arguments = parser.parse_args()
+    with tempfile.TemporaryDirectory(prefix="anvil-idle-") as directory:
+        Path(directory).chmod(0o755)
+        with running_node(Path(directory)) as node:
+            let_pass(arguments.settle)
+            before, began = use_by_role(node.pid), time.monotonic()
+            let_pass(arguments.seconds)
+            after, took = use_by_role(node.pid), time.monotonic() - began
+            statements = logged_statements(node.storage[0], arguments.seconds)
+    shares = {
+        role: ((use.cpu_seconds - before[role].cpu_seconds) / took, (use.wakeups - before[role].wakeups) / took)
+        for role, use in after.items()
+    }
+    print(f"{'':12}{'% of a core':>12}{'wake-ups/s':>12}")
+    for role, (share, wakeups) in [
+        *sorted(shares.items()),
+        ("all", tuple(map(sum, zip(*shares.values(), strict=True)))),
+    ]:
+        print(f"{role:12}{share:>12.2%}{wakeups:>12.1f}")
+    print(f"{statements.total() / arguments.seconds:.1f} SQL statements a second")
+    for statement, count in statements.most_common(arguments.statements):
+        print(f"{count / arguments.seconds:8.2f}/s  {statement[:200]}")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,125 @@
+"""Where the time of a request goes: CPU time by process, by function of Anvil's, and by native library.
+
+    make profile                                                      # PUT of 1 MiB, one client, one store
+    make profile ARGS="--operation get --size 1k --clients 16"
+    make profile ARGS="--stores 6 --size 16m --seconds 20"
+
+Needs no profiler. The last table is `perf`'s, where it is installed.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import sys
+import tempfile
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from operator import itemgetter
+from pathlib import Path
+
+from benchmarks.bench.__main__ import parse_size, ram
+from benchmarks.bench.cells import Bench, Body, Limits, Sample
+from benchmarks.bench.loadgen import Driver, binary
+from benchmarks.bench.process_cost import by_process, settle
+from benchmarks.bench.report import show_number, show_size
+from benchmarks.bench.started import target_of
+from benchmarks.profile import native
+from benchmarks.profile.samples import injected, sampling
+from tests.support.node_process import ROOT, NodeFailed, running_node
+
+OPERATIONS = ("put", "get", "list", "delete")
+
+
+def arguments() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="make profile ARGS=...", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--operation", choices=OPERATIONS, default="put", help="default: put")
+    parser.add_argument("--size", type=parse_size, default="1m", help="of an object (default 1m)")
+    parser.add_argument("--clients", type=int, default=1, help="default: 1")
+    parser.add_argument("--stores", type=int, default=1, help="default: 1; 6 makes 4+2")
+    parser.add_argument("--workers", type=int, default=2, help="default: 2")
+    parser.add_argument("--seconds", type=float, default=10, help="default: 10")
+    parser.add_argument("--functions", type=int, default=25, help="how many to show (default 25)")
+    return parser
+
+
+class Watch:
+    """What the processes did while the clock ran."""
+
+    def __init__(self, folder: Path, pids: set[int]) -> None:
+        self.processes: dict[str, float] = defaultdict(float)
+        self.functions: dict[str, float] = {}
+        self.libraries: list[str] = []
+        self._folder = folder
+        self._pids = pids
+
+    @contextlib.contextmanager
+    def __call__(self) -> Iterator[None]:
+        before = by_process(self._pids)
+        with native.recording(self._folder / "perf", set(before)) as libraries, sampling(self._folder) as functions:
+            yield
+            for pid, (name, seconds) in by_process(self._pids).items():
+                self.processes[name] += seconds - before.get(pid, ("", 0.0))[1]
+        self.functions, self.libraries = functions, libraries
+
+
+def table(title: str, seconds: Mapping[str, float], requests: int, most: int) -> None:
+    total = sum(seconds.values())
+    print(f"\n{title:<88}{'ms/request':>12}{'share':>8}")
+    for name, spent in sorted(seconds.items(), key=itemgetter(1), reverse=True)[:most]:
+        if spent > 0:
+            print(f"{name[:86]:<88}{show_number(spent / requests * 1e3):>12}{spent / total:>8.1%}")
+
+
+def folders(functions: Mapping[str, float]) -> dict[str, float]:
+    found: dict[str, float] = defaultdict(float)
+    for name, spent in functions.items():
+        found[name.split(" ")[0].rpartition("/")[0] or name] += spent
+    return found
+
+
+def measure(options: argparse.Namespace, folder: Path, scratch: Path) -> tuple[Sample, Watch]:
+    node = running_node(folder / "node", stores=options.stores, workers=options.workers, options=injected(folder))
+    with node as running:
+        target = target_of(running, "anvil", disposable=True)
+        settle(target.pids)
+        target.make_bucket()
+        watch = Watch(folder, target.pids)
+        driver = Driver(binary(ROOT / ".cache" / "bench"), scratch)
+        limits = Limits(options.seconds, 100_000, 8 << 30)
+        bench = Bench([target], driver, Body(scratch / "body", options.size), limits, 1, watch=watch)
+        (cell,) = bench.run([options.operation], [options.size], [options.clients])
+        return cell.samples["anvil"][0], watch
+
+
+def main() -> int:
+    options = arguments().parse_args()
+    with (
+        tempfile.TemporaryDirectory(prefix="anvil-profile-") as made,
+        tempfile.TemporaryDirectory(dir=ram()) as ramdisk,
+    ):
+        try:
+            sample, watch = measure(options, Path(made), Path(ramdisk))
+        except NodeFailed as problem:
+            print(f"profile: {problem}", file=sys.stderr)
+            return 1
+    requests = sample.outcome.requests
+    if not requests or sample.outcome.errors:
+        print(f"profile: {sample.outcome.errors} requests failed: {sample.outcome.excerpt}", file=sys.stderr)
+        return 1
+    print(
+        f"{options.operation} {show_size(options.size)}, {options.clients} client(s), {options.stores} store(s): "
+        f"{requests} requests, {show_number(sample.outcome.requests_per_second)}/s, "
+        f"{show_number(sample.cpu_ms_per_request)} ms of CPU each"
+    )
+    table("process", watch.processes, requests, 10)
+    table("folder, with the libraries that it calls", folders(watch.functions), requests, 15)
+    table("function, with the libraries that it calls", watch.functions, requests, options.functions)
+    print("\n" + "\n".join(watch.libraries))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

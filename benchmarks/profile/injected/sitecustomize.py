@@ -1,0 +1,74 @@
+"""Samples the functions of the Python process that imports it: `make profile` puts this folder on a node's PYTHONPATH.
+
+While the file `sampling` exists in PROFILE_FOLDER, a sample is taken every few milliseconds of the process's CPU time.
+What each thread used since the last one counts for the function that it is in, and native code for the function that
+called it. Standard library only: every process imports it.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import sys
+import threading
+import time
+from collections import Counter
+from pathlib import Path
+from types import FrameType
+
+ROOT = f"{Path(__file__).resolve().parents[3]}/"
+TESTS = f"{ROOT}tests/"
+LOOP = "anvil_site/node/processes/entry.py"
+"""Its `main` is the outermost function of a loop that runs no other of Anvil's."""
+IDLE = "concurrent/futures/thread.py"
+CPU_SECONDS = 0.004
+LOOK_SECONDS = 0.05
+
+spent: Counter[str] = Counter()
+"""Nanoseconds by function."""
+clocks: dict[int, int] = {}
+
+
+def _name_of(frame: FrameType) -> str:
+    """The innermost function of Anvil's in the stack; where there is none, the innermost module's file."""
+    caller: FrameType | None = frame
+    while caller is not None:
+        path = caller.f_code.co_filename
+        if path.startswith(ROOT) and "site-packages" not in path and not path.startswith(TESTS):
+            place = path.removeprefix(ROOT)
+            return "event loop" if place == LOOP else f"{place} {caller.f_code.co_qualname}"
+        caller = caller.f_back
+    return "/".join(Path(frame.f_code.co_filename).parts[-3:])
+
+
+def _sample(_signal: int, here: FrameType | None) -> None:
+    own = threading.get_ident()
+    for thread, current in sys._current_frames().items():
+        frame = here if thread == own else current
+        now = time.clock_gettime_ns(time.pthread_getcpuclockid(thread))
+        used = now - clocks.get(thread, now)
+        clocks[thread] = now
+        if used and frame is not None and not (name := _name_of(frame)).endswith(IDLE):
+            spent[name] += used
+
+
+def _serve(folder: Path) -> None:
+    here = folder / f"{os.getpid()}.here"
+    here.touch()
+    flag = folder / "sampling"
+    while folder.exists():
+        if flag.exists():
+            signal.setitimer(signal.ITIMER_PROF, CPU_SECONDS, CPU_SECONDS)
+            while flag.exists():
+                time.sleep(LOOK_SECONDS)
+            signal.setitimer(signal.ITIMER_PROF, 0)
+            written = here.with_suffix(".written")
+            written.write_text(json.dumps(dict(spent)))
+            written.rename(here.with_suffix(".json"))
+        time.sleep(LOOK_SECONDS)
+
+
+if folder := os.environ.get("PROFILE_FOLDER"):
+    signal.signal(signal.SIGPROF, _sample)
+    threading.Thread(target=_serve, args=(Path(folder),), name="profile", daemon=True).start()

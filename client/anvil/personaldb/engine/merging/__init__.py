@@ -1,0 +1,1 @@
+"""Merges the row changes of other devices with the local ones, and resolves conflicts."""

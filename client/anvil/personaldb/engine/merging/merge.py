@@ -1,0 +1,171 @@
+"""Merges the changes of others into a live file that has unsent changes of its own.
+
+Changes to different columns of a row both stay. For the same column, the `Policy` decides. A row that one side has
+deleted and the other has changed stays. Every value that the merge drops is returned in a `Conflict`.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+import apsw
+
+from anvil.personaldb.engine.conflicts import Conflict, Policy, dropped_row
+from anvil.personaldb.engine.merging.keyless_tables import renumbered_tables
+from anvil.personaldb.engine.merging.merge_context import MergeContext
+from anvil.personaldb.engine.merging.orphans import deleted_by_both, repair_references
+from anvil.personaldb.engine.merging.renumbering import redirect_references, renumber
+from anvil.personaldb.engine.merging.resurrected_rows import Place, most_alike
+from anvil.personaldb.engine.merging.row_references import referring_columns
+from anvil.personaldb.format.changesets import (
+    Change,
+    apply,
+    apply_agreed,
+    delete_row,
+    difference,
+    fits,
+    merged,
+    put_row,
+)
+from anvil.personaldb.format.sequences import MAX_NUMBER
+from anvil.personaldb.format.values import Row, is_identical
+
+
+def merge(context: MergeContext) -> list[Conflict]:
+    """Apply the incoming changes in the caller's transaction. Raise `DeclarationNeededError`."""
+    database, tables = context.database, context.tables
+    gone = deleted_by_both(context)
+    keyless = renumbered_tables(context)
+    conflicts = renumber(context, skipped=keyless)
+    for table in keyless.values():
+        table.revert()
+    if not fits(database, tables, context.changeset):
+        mine = difference(database, tables)
+        if mine:
+            apply_agreed(database, tables, apsw.Changeset.invert(mine))
+        for name, row in apply_agreed(database, tables, context.changeset):
+            conflicts.append(
+                dropped_row(name, tables[name], row, "others sent it, but it breaks a constraint: left out")
+            )
+        rejected = apply(database, tables, mine) if mine else []
+        counted = _independently_changed(context, mine, rejected).union(keyless)
+        for change in rejected:
+            conflicts += _settle(context, change, counted)
+    for table in keyless.values():
+        conflicts += table.reapply()
+    conflicts += repair_references(context, conflicts, gone)
+    if context.history.returned:
+        back = {(name, key): key for name, key in context.history.brought_back}
+        back |= {(one.table, one.new_key or one.key): one.key for one in conflicts if one.brought_back}
+        conflicts += _unite(context, back)
+    return conflicts
+
+
+def _independently_changed(context: MergeContext, mine: bytes, rejected: Sequence[Change]) -> frozenset[str]:
+    """Return the tables that both sides have changed, unless all local changes only repeat those of others."""
+    if not context.trigger_columns:
+        return frozenset()
+    counts = Counter(change.name for change in apsw.Changeset.iter(mine))
+    counts -= Counter(
+        one.table for one in rejected if one == context.incoming[one.table].get(one.key(context.tables[one.table]))
+    )
+    return frozenset(name for name in counts if context.incoming[name])
+
+
+def _unite(context: MergeContext, brought_back: Mapping[Place, Row]) -> Iterator[Conflict]:
+    """Merge the rows that this device has brought back into those that others have brought back under another number.
+
+    `brought_back` has the key that each row had before this merge.
+    """
+    for name, table in context.tables.items():
+        if not table.integer_key:
+            continue
+        references = {column for of, column in referring_columns(context.references) if of == name}
+        coming = (key for of, key in context.history.returned if of == name and key in context.incoming[name])
+        others = {key: row for key in coming if context.group_row(name, key) and (row := context.live_row(name, key))}
+        for key in sorted(key for of, key in brought_back if of == name):
+            row, former = context.live_row(name, key), context.base_row(name, brought_back[name, key])
+            if row is None or context.group_row(name, key) is not None:
+                continue
+            is_displaced = key != brought_back[name, key] or (name, key) in context.history.displaced
+            was_reused = is_displaced or (name, key) in context.history.inserted
+            candidates = {one: others[one] for one in others if was_reused or _may_be_renumbered(context, name, one)}
+            if (twin := most_alike(table, (row, former or row), candidates, ignored=references)) is None:
+                continue
+            other = others.pop(twin)
+            delete_row(context.database, name, table, key)
+            yield Conflict(name, key, "others have brought it back too: it has their number now", new_key=twin)
+            yield from redirect_references(context, name, {key[0]: twin[0]})
+            mine = tuple(
+                other[place] if place in table.key or (former and value == former[place]) else value
+                for place, value in enumerate(row)
+            )
+            yield from _settle(context, Change(name, "INSERT", None, mine), frozenset())
+
+
+def _may_be_renumbered(context: MergeContext, name: str, key: Row) -> bool:
+    """Return whether a returning row may have had another number, whose reuse the history shows only as an edit."""
+    if context.layout[name].autoincrement or context.base_row(name, key) is not None:
+        return False
+    return (name, key) not in context.history.inserted and (name, key) not in context.history.received()
+
+
+def _settle(context: MergeContext, change: Change, counted: frozenset[str]) -> Iterator[Conflict]:
+    """Resolve a local change that does not apply after those of others.
+
+    `counted` are the tables whose triggers have fired for different changes on the two sides.
+    """
+    name, table = change.table, context.tables[change.table]
+    key = change.key(table)
+    row = context.live_row(name, key)
+    if change.new is None:
+        if row is not None:
+            yield Conflict(name, key, "deleted here and changed by others: it stays")
+        return
+    if row is None and change.operation == "UPDATE":
+        former = context.base_row(name, key)
+        assert former is not None, "an updated row is in the base copy"
+        row = merged(former, change.new)
+        yield Conflict(name, key, "deleted by others and changed here: it stays", brought_back=True)
+    elif row is None:
+        row = change.new
+    else:
+        values = list(merged(row, change.new))
+        for place, mine in enumerate(change.new):
+            if mine is apsw.no_change or (change.old and is_identical(change.old[place], row[place])):
+                continue
+            versions = (change.old[place] if change.old else None, mine, row[place])
+            if conflict := _settle_value(context, (name, key), table.columns[place], versions, counted):
+                values[place] = conflict.kept
+                yield conflict
+        row = tuple(values)
+    if not put_row(context.database, name, table, row):
+        outcome = "left out" if context.live_row(name, key) is None else "the row stays, and this version is left out"
+        yield dropped_row(
+            name, table, row, f"it breaks a UNIQUE or CHECK constraint after the changes of others: {outcome}"
+        )
+
+
+def _settle_value(
+    context: MergeContext, place: Place, column: str, versions: tuple[Any, Any, Any], counted: frozenset[str]
+) -> Conflict | None:
+    """Choose between two new values, given after the base value. Return None if they are the same change."""
+    base, mine, theirs = versions
+    is_key = column in context.layout[place[0]].key  # Keys that a collation makes equal keep the first spelling.
+    kept, dropped = (theirs, mine) if is_key or context.policy is Policy.THEIRS else (mine, theirs)
+    trigger = context.trigger_columns.get((place[0], column))
+    if trigger is None or not trigger.sources & counted:
+        return (
+            None
+            if is_identical(mine, theirs)
+            else Conflict(*place, "changed here and by others", column, kept, dropped)
+        )
+    is_numeric = all(isinstance(value, int | float) for value in (base or 0, mine, theirs))
+    if trigger.is_counter and is_numeric and abs(total := theirs + mine - (base or 0)) <= MAX_NUMBER:
+        what = f"triggers counted from {base or 0} to {mine} here and to {theirs} for others, so the sum replaces both"
+        return Conflict(*place, what, column, total, mine)
+    return Conflict(
+        *place, "triggers computed it here and for others from different rows: check it", column, kept, dropped
+    )

@@ -1,0 +1,107 @@
+"""Finds apparent edits that are really a deletion followed by a new row with the same number.
+
+Without AUTOINCREMENT, SQLite gives the highest number again after its row is deleted. If the two steps were sent
+separately, the history proves it. Otherwise a row counts as replaced if it was the last one and kept no value.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+from anvil.personaldb.engine.conflicts import Conflict, dropped_row
+from anvil.personaldb.engine.merging.merge_context import MergeContext
+from anvil.personaldb.engine.merging.row_identity import extended_tables
+from anvil.personaldb.engine.schema_changes.column_names import is_timestamp
+from anvil.personaldb.format.values import Row, name_of
+
+
+def reused_numbers(context: MergeContext, name: str) -> Iterator[tuple[int, bool]]:
+    """Yield each number whose row one side has replaced while the other has changed it or added a reference to it.
+
+    The flag is true if the live file has the old row.
+    """
+    return _replaced_rows(context, name, reuses=not context.layout[name].autoincrement)
+
+
+def possible_reuses(context: MergeContext, name: str, known: Collection[int]) -> Iterator[Conflict]:
+    """List the rows that look replaced despite AUTOINCREMENT, whose counter a rebuild of the table resets.
+
+    An edit is more likely in such a table, so the rows are merged as edited.
+    """
+    if context.layout[name].autoincrement and name in context.history.inherited:
+        what = (
+            "all its values changed together with a migration, which was merged as an edit. If it was replaced by a "
+            "new row instead, check the changes and references that other devices made to the former row"
+        )
+        for number, _ in _replaced_rows(context, name, reuses=True):
+            if number not in known and (former := context.base_row(name, (number,))):
+                yield dropped_row(name, context.tables[name], former, what)
+
+
+def _replaced_rows(context: MergeContext, name: str, *, reuses: bool) -> Iterator[tuple[int, bool]]:
+    incoming = context.incoming[name]
+    if any(extended_tables(context, name)):
+        return
+    keys = {key for key, change in incoming.items() if change.operation == "UPDATE"}
+    if reuses:
+        keys.update(_referred_to_by_others(context, name))
+    else:
+        keys = {key for key in keys if (name, key) in context.history.inserted}
+    referred_to: set[Row] | None = None
+    for key in sorted(keys):
+        base, here, there = context.base_row(name, key), context.live_row(name, key), context.group_row(name, key)
+        if base is None or here is None or there is None or here == there:
+            continue
+        if reuses and _is_another(context, name, base, here) and _was_last_here(context, name, key):
+            yield key[0], False
+        elif (is_proven := (name, key) in context.history.inserted) or _is_another(context, name, base, there):
+            if referred_to is None:
+                referred_to = set(_referred_to_here(context, name))
+            is_needed = here != base or key in referred_to
+            if is_needed and (is_proven or all(one in incoming for one in _higher(context, name, key))):
+                yield key[0], True
+
+
+def _is_another(context: MergeContext, name: str, base: Row, row: Row) -> bool:
+    """Return whether none of two or more values is left. Few edits do that, and an extra row is better than a loss."""
+    table = context.tables[name]
+    places = [place for place, value in enumerate(base) if value is not None and place not in table.key]
+    if (source := context.history.inherited.get(name)) is not None:
+        places = [place for place in places if table.columns[place] in source.columns]
+    if any(base[place] == row[place] for place in places):
+        return False
+    return sum(not is_timestamp(table.columns[place]) for place in places) > 1
+
+
+def _was_last_here(context: MergeContext, name: str, key: Row) -> bool:
+    """Return whether the row may have had the highest number in the live file, so that SQLite could reuse it.
+
+    A higher row proves an edit, but only if the live file had that row all the time.
+    """
+    received, brought_back = context.history.received(), context.history.brought_back
+    return not any(
+        context.live_row(name, one) == context.base_row(name, one)
+        for one in _higher(context, name, key)
+        if (name, one) not in received and (name, one) not in brought_back
+    )
+
+
+def _higher(context: MergeContext, name: str, key: Row) -> Iterator[Row]:
+    number = name_of(context.tables[name].number_column)
+    return context.database.execute(f"SELECT {number} FROM agreed.{name_of(name)} WHERE {number} > ?", key)
+
+
+def _referred_to_by_others(context: MergeContext, name: str) -> Iterator[Row]:
+    for child, column, _ in context.referrers(name):
+        place = context.tables[child].columns.index(column)
+        for change in context.incoming[child].values():
+            if change.new is not None and isinstance(change.new[place], int):
+                yield (change.new[place],)
+
+
+def _referred_to_here(context: MergeContext, name: str) -> Iterator[Row]:
+    for child, source, _ in context.referrers(name):
+        column, is_unsent = name_of(source), context.unsent_condition(child, source)
+        yield from context.database.execute(
+            f"SELECT {column} FROM main.{name_of(child)} r WHERE typeof({column}) = 'integer' AND {is_unsent}"
+        )

@@ -1,0 +1,1 @@
+"""Detects what a schema migration changed, and adapts row changes to it."""

@@ -1,0 +1,223 @@
+"""Finds out which tables and columns a program has renamed. A file has no record of the statements that changed it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from itertools import takewhile
+
+import apsw
+
+from anvil.personaldb.engine.declarations import Declarations, flag
+from anvil.personaldb.engine.errors import DeclarationNeededError
+from anvil.personaldb.engine.schema_changes.table_comparison import AttachedFile, TablePair, Verdict
+from anvil.personaldb.format.layout import Layout, TableLayout
+from anvil.personaldb.format.lineage import Lineage, Name, Source, keeps_key, new_names
+
+
+@dataclass(frozen=True, slots=True)
+class Hints:
+    """What the group's own migrations did to the old tables and columns."""
+
+    names: Mapping[Name, str | None] = field(default_factory=dict)
+    """The new name of each table and column, or None if it was dropped."""
+    are_binding: bool = False
+    """Whether the hints always apply. If false, a hint applies only when the new file lacks the old name."""
+
+
+def hints_from(lineage: Lineage, old: Layout, *, are_binding: bool = False) -> Hints:
+    """Return hints for all tables and columns of the old layout."""
+    names: dict[Name, str | None] = {(name, column): None for name in old for column in ("", *old[name].columns)}
+    return Hints(names | {name: column or table for name, (table, column) in new_names(lineage).items()}, are_binding)
+
+
+def infer_lineage(
+    database: apsw.Connection, old: AttachedFile, new: AttachedFile, declarations: Declarations, hints: Hints
+) -> Lineage:
+    """Return how the new file's schema continues the old one's. Raise `DeclarationNeededError` if that is ambiguous.
+
+    A table whose primary key has changed counts as dropped and created again.
+    """
+    return _Inference(database, old, new, declarations, hints).run()
+
+
+class _Matching:
+    """Pairs the old and new names of a schema's tables, or of a table's columns."""
+
+    def __init__(self, old: Iterable[str], new: Iterable[str], prefixes: Collection[str]) -> None:
+        """Start with all names unpaired.
+
+        `prefixes` are the qualifiers that may precede an old name in a declaration.
+        """
+        self.gone, self.added = list(old), list(new)
+        self.pairs: dict[str, str] = {}
+        """The old name for each new one."""
+        self.declared: set[str] = set()
+        self._prefixes = prefixes
+
+    def pair(self, old: str, new: str) -> None:
+        if old in self.gone and new in self.added:
+            self.gone.remove(old)
+            self.added.remove(new)
+            self.pairs[new] = old
+
+    def pair_known(self, declarations: Declarations, hints: Mapping[str, str | None], *, are_binding: bool) -> None:
+        """Pair by binding hints, then by declarations, then by equal names, then by other hints."""
+        if are_binding:
+            self._pair_hinted(hints)
+        for old in list(self.gone):
+            names = [prefix + old for prefix in self._prefixes]
+            if any(name in declarations.drops for name in names):
+                self.gone.remove(old)
+            for new in list(self.added) if declarations.renames else ():
+                if any(f"{name}={new}" in declarations.renames for name in names):
+                    self.pair(old, new)
+                    self.declared.add(new)
+        added = {name.lower(): name for name in self.added}
+        for old in list(self.gone):
+            self.pair(old, added.get(old.lower(), ""))
+        self._pair_hinted(hints)
+
+    def _pair_hinted(self, hints: Mapping[str, str | None]) -> None:
+        for old in [name for name in self.gone if name in hints]:
+            if (new := hints[old]) is None:
+                self.gone.remove(old)
+            else:
+                self.pair(old, new)
+
+    def pair_proven(self, verdict_of: Callable[[str, str], Verdict]) -> dict[str, list[str]]:
+        """Pair the names that prove to be each other's only match. Return the candidates of those that stay open."""
+        verdicts = {(old, new): verdict_of(old, new) for old in self.gone for new in self.added}
+        proven = [pair for pair, verdict in verdicts.items() if verdict is Verdict.RENAMED]
+        for old, new in proven:
+            if sum(one == old or other == new for one, other in proven) == 1:
+                self.pair(old, new)
+        candidates = {
+            old: [new for new in self.added if verdicts[old, new] is not Verdict.UNRELATED] for old in self.gone
+        }
+        return {old: names for old, names in candidates.items() if names}
+
+
+class _Inference:
+    def __init__(
+        self, database: apsw.Connection, old: AttachedFile, new: AttachedFile, declarations: Declarations, hints: Hints
+    ) -> None:
+        self._database, self._old, self._new = database, old, new
+        self._declarations, self._hints = declarations, hints
+        self._tables = _Matching(old.layout, new.layout, ("",))
+        self._questions: list[tuple[str, list[str]]] = []
+
+    def run(self) -> Lineage:
+        hints = {table: name for (table, column), name in self._hints.names.items() if not column}
+        self._tables.pair_known(self._declarations, hints, are_binding=self._hints.are_binding)
+        self._tables.pair_proven(self._table_verdict)
+        self._pair_derived_names(self._tables, self._table_verdict)
+        self._ask("table", "", self._tables.pair_proven(self._table_verdict))
+        if not self._hints.are_binding:
+            self._ask_about_reused_table_names()
+        result = {}
+        for name, source in self._tables.pairs.items():
+            old, new = self._old.layout[source], self._new.layout[name]
+            if keeps_key(old, new, columns := self._columns(old, new)):
+                result[name] = Source(source, columns)
+        if self._questions:
+            lines = "".join(f"\n  {question}: {' or '.join(flags)}" for question, flags in self._questions)
+            raise DeclarationNeededError(
+                f"the schema change is ambiguous, so it was not synced. Sync with one flag from each line:{lines}",
+                [flags for _, flags in self._questions],
+            )
+        return result
+
+    def _table_verdict(self, old_name: str, new_name: str) -> Verdict:
+        old, new = self._old.layout[old_name], self._new.layout[new_name]
+        if len(old.key) != len(new.key):
+            return Verdict.UNKNOWN if old.columns.keys() == new.columns.keys() else Verdict.UNRELATED
+        key = dict(zip(new.key, new.key if set(old.key) == set(new.key) else old.key, strict=True))
+        return TablePair(self._database, self._old, self._new, old, new, key).table_verdict()
+
+    def _columns(self, old: TableLayout, new: TableLayout) -> dict[str, str]:
+        columns = _Matching(old.columns, new.columns, (f"{old.name}.", f"{new.name}."))
+        hints = {column: name for (table, column), name in self._hints.names.items() if table == old.name and column}
+        columns.pair_known(self._declarations, hints, are_binding=self._hints.are_binding)
+        self._pair_key(columns, old, new)
+        if old.sql != new.sql and keeps_key(old, new, columns.pairs):
+            key = {name: columns.pairs[name] for name in new.key}
+            tables = TablePair(self._database, self._old, self._new, old, new, key)
+            self._pair_derived_names(columns, tables.column_verdict)
+            self._ask("column", f"{old.name}.", columns.pair_proven(tables.column_verdict))
+            if not self._hints.are_binding:
+                self._ask_about_reused_names(columns, tables)
+        return columns.pairs
+
+    def _pair_key(self, columns: _Matching, old: TableLayout, new: TableLayout) -> None:
+        """Pair the renamed columns of a primary key by their order, unless the tables then share no row."""
+        gone, added = [one for one in old.key if one in columns.gone], [one for one in new.key if one in columns.added]
+        if not gone or len(gone) != len(added):
+            return
+        key = {name: columns.pairs[name] for name in new.key if name in columns.pairs}
+        key |= dict(zip(added, gone, strict=True))
+        old_rows, new_rows, shared = TablePair(self._database, self._old, self._new, old, new, key).row_counts()
+        has_same_types = all(old.columns[key[name]].affinity == new.columns[name].affinity for name in added)
+        if shared or (has_same_types and not (old_rows and new_rows)):
+            for name in added:
+                columns.pair(key[name], name)
+
+    def _pair_derived_names(self, matching: _Matching, verdict_of: Callable[[str, str], Verdict]) -> None:
+        """Pair names that frameworks rename along with a table, such as `blog_post_tags` and `post_id`."""
+        for new_table, old_table in list(self._tables.pairs.items()):
+            if new_table.lower() == old_table.lower():
+                continue
+            words = old_table.split("_"), new_table.split("_")
+            shared = len(
+                list(takewhile(lambda pair: pair[0] == pair[1], zip(words[0][:-1], words[1][:-1], strict=False)))
+            )
+            before, after = (f"_{'_'.join(each[shared:])}_" for each in words)
+            for old in list(matching.gone):
+                new = f"_{old}_".replace(before, after)[1:-1]
+                if new in matching.added and verdict_of(old, new) is not Verdict.UNRELATED:
+                    matching.pair(old, new)
+
+    def _ask_about_reused_table_names(self) -> None:
+        """Ask about a table whose rows or children have moved to a new table while its name stayed in use."""
+        for same, old in self._tables.pairs.items():
+            if old == same and same not in self._tables.declared:
+                for new in (new for new in self._tables.added if self._has_moved(old, new)):
+                    flags = [flag("--rename", f"{old}={name}") for name in (new, same)]
+                    self._questions.append(
+                        (f"the table {old!r} was renamed to {new!r} and created again, or not", flags)
+                    )
+
+    def _has_moved(self, old: str, new: str) -> bool:
+        if not self._old.layout[old].columns.keys() <= self._new.layout[new].columns.keys():
+            return False
+        if _children(self._old.layout, old) & _children(self._new.layout, new):
+            return True
+        return self._table_verdict(old, new) is Verdict.RENAMED and self._table_verdict(old, old) is not Verdict.RENAMED
+
+    def _ask_about_reused_names(self, columns: _Matching, tables: TablePair) -> None:
+        """Ask about a column whose values have moved to another one while its name stayed in use."""
+        changed = [
+            (old, new)
+            for new, old in columns.pairs.items()
+            if old == new and new not in columns.declared and new in tables.new.value_columns
+            if (overlap := tables.overlap(old, new)).rows and not overlap.is_mostly_equal
+        ]
+        for old, same in changed:
+            others = [*columns.added, *(new for _, new in changed if new != same)]
+            if moved := [new for new in others if tables.column_verdict(old, new) is Verdict.RENAMED]:
+                name = f"{tables.old.name}.{old}"
+                flags = [flag("--rename", f"{name}={new}") for new in (*moved, same)]
+                self._questions.append(
+                    (f"the values of {name!r} are in {moved[0]!r} now. It was renamed, or not", flags)
+                )
+
+    def _ask(self, kind: str, prefix: str, candidates: Mapping[str, list[str]]) -> None:
+        for old, names in candidates.items():
+            flags = [*(flag("--rename", f"{prefix}{old}={new}") for new in names), flag("--drop", prefix + old)]
+            self._questions.append((f"the {kind} {prefix + old!r} was renamed or dropped", flags))
+
+
+def _children(layout: Layout, parent: str) -> set[tuple[str, tuple[str, ...]]]:
+    """Return the table and the columns of each foreign key that refers to a table."""
+    keys = ((name, key) for name, table in layout.items() for key in table.foreign_keys)
+    return {(name, key.columns) for name, key in keys if key.parent.lower() == parent.lower()}

@@ -1,0 +1,214 @@
+"""The object detail page, which previews an object and manages its metadata, tags, locks and versions."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+from django.contrib import messages
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.utils.decorators import method_decorator
+from django.views.decorators.csrf import csrf_protect
+
+from anvil.s3.protocol import Version
+from control.admin.base import origin_of
+from control.admin.object_browser.views import BucketView, may_write, page_origin, store_endpoint
+from control.object_access import audit_trail, details
+from control.object_access.client import FOLDER_END, StoreRefusal
+from control.object_access.details import DESCRIPTIVE, METADATA, Details
+from control.object_access.locks import MODES, lock_of, set_legal_hold, set_retention
+from control.object_access.previews import TEXT_TYPE, download_name, preview_of
+
+OBJECT = "control_object"
+PREVIEW_SECONDS = 6 * 3600
+"""The lifetime of a preview URL. It is long because a video is fetched in ranges while it plays."""
+TEXT_BYTES = 256 * 1024
+"""The number of leading bytes shown in the preview of a text, table or document."""
+INLINE = (("response-content-disposition", "inline"),)
+SHARES = {"3600": "1 hour", "86400": "1 day", "604800": "7 days"}
+LOCKING = ("retain", "hold", "release")
+"""The Object Lock actions, which modify a version in place and redirect back to that version's page."""
+MAX_TAGS = 10
+FIELDS = 5
+"""The number of empty fields offered for new metadata."""
+
+
+class VersionRow(NamedTuple):
+    version: Version
+    url: str
+    download_url: str
+
+
+class ObjectView(BucketView):
+    shared_seconds = 0
+    """The lifetime of the requested share link, or 0 if none was requested."""
+
+    def get(self, request: HttpRequest) -> HttpResponse:
+        key, version = self.key_of(request), request.GET.get("version", "")
+        versions = details.versions_if_allowed(self.objects, key)
+        found, refusal = None, ""
+        try:
+            found = details.describe(self.objects, key, version)
+        except StoreRefusal as error:
+            if not versions:
+                raise
+            is_hidden = versions[0].is_marker and not version
+            refusal = "This object was deleted. Its versions are still there." if is_hidden else str(error)
+            if not may_write(request):
+                refusal = "Read-only viewers see names, sizes and dates, not what is in an object."
+        context = {
+            "refusal": refusal,
+            "download_url": self.address("control_download", key=key, version=version),
+            "versions": [self._row(key, each) for each in versions],
+            "shared_url": self._shared_url(request, key, version),
+            "shared_for": SHARES.get(str(self.shared_seconds), ""),
+            **self._about(key, version, found),
+        }
+        if found is not None:
+            context |= self._preview(request, found, version)
+        return self.render(request, "control/admin/object.html", context)
+
+    def _about(self, key: str, version: str, found: Details | None) -> dict[str, Any]:
+        tags = details.tags_if_allowed(self.objects, key, version) if found else None
+        target = details.link_target(self.objects, found) if found else None
+        return {
+            "link_target": target,
+            "link_url": self.address(OBJECT, key=target or ""),
+            "key": key,
+            "name": download_name(key),
+            "version": version,
+            "found": found,
+            "crumbs": self.crumbs(key.rstrip(FOLDER_END)),
+            "tags": tags,
+            "tag_fields": [*(tags or {}).items(), *[("", "")] * MAX_TAGS][:MAX_TAGS],
+            "metadata_fields": [*found.metadata.items(), *[("", "")] * FIELDS] if found else [],
+            "properties": _properties(found) if found else [],
+            "descriptive": [(name, found.headers.get(name, "")) for name in DESCRIPTIVE] if found else [],
+            "shares": SHARES,
+            "lock": lock_of(found.headers) if found and self.bucket.object_lock else None,
+            "lock_modes": MODES,
+        }
+
+    def _row(self, key: str, version: Version) -> VersionRow:
+        return VersionRow(
+            version,
+            self.address(OBJECT, key=key, version=version.id),
+            self.address("control_download", key=key, version=version.id),
+        )
+
+    def _preview(self, request: HttpRequest, found: Details, version: str) -> dict[str, Any]:
+        """Return the template context for the object's preview, if it has one.
+
+        The browser loads it directly from the store, with a content type that cannot execute as a console page.
+        """
+        preview = preview_of(found.key, found.content_type)
+        if preview is None or not found.size or (preview.kind == "parquet" and version):
+            return {}  # S3 Select knows no versions
+        method, query = "GET", [("response-content-type", preview.content_type), *INLINE]
+        if preview.kind == "parquet":
+            method, query = "POST", [("select", ""), ("select-type", "2")]
+        elif version:
+            query.append(("versionId", version))
+        endpoint = store_endpoint(request, self.objects.access)
+        url = self.objects.url(
+            endpoint, method, found.key, query=query, origin=page_origin(request), expires_seconds=PREVIEW_SECONDS
+        )
+        cut = preview.content_type == TEXT_TYPE and found.size > TEXT_BYTES
+        return {"preview": preview, "preview_url": url, "text_bytes": TEXT_BYTES, "preview_is_cut": cut}
+
+    def _shared_url(self, request: HttpRequest, key: str, version: str) -> str:
+        """Return the presigned share link, if one was requested.
+
+        Its origin parameter makes browsers display the object without executing it.
+        """
+        seconds = self.shared_seconds
+        if not seconds:
+            return ""
+        query = [("versionId", version)] if version else []
+        objects = self.lasting_objects(request, seconds)
+        endpoint = store_endpoint(request, objects.access)
+        return objects.url(endpoint, "GET", key, query=query, origin=page_origin(request), expires_seconds=seconds)
+
+    @method_decorator(csrf_protect)
+    def post(self, request: HttpRequest) -> HttpResponse:
+        key, version = self.key_of(request), request.POST.get("version", "")
+        action = request.POST.get("action", "")
+        if not may_write(request):
+            raise PermissionDenied
+        if action == "share" and request.POST.get("share") in SHARES:
+            self.shared_seconds = int(request.POST["share"])
+            audit_trail.note(
+                origin_of(request),
+                "object.share",
+                self.bucket,
+                key,
+                identity=self.acting_as,
+                seconds=self.shared_seconds,
+            )
+            return self.get(request)
+        try:
+            said = self._change(request, key, version, action)
+        except StoreRefusal as refusal:
+            messages.error(request, str(refusal))
+        else:
+            audit_trail.note(
+                origin_of(request), f"object.{action}", self.bucket, key, identity=self.acting_as, version=version
+            )
+            messages.success(request, said)
+        return HttpResponseRedirect(self.address(OBJECT, key=key, version=version if action in LOCKING else ""))
+
+    def _change(self, request: HttpRequest, key: str, version: str, action: str) -> str:
+        """Apply an action to the object and return a confirmation message."""
+        match action:
+            case "tag":
+                details.set_tags(self.objects, key, _pairs(request, "tag"))
+                return "The tags were saved."
+            case "describe":
+                given = {f"{METADATA}{name}".lower(): value for name, value in _pairs(request, "metadata")}
+                given |= {name: value for name in DESCRIPTIVE if (value := request.POST.get(name, "").strip())}
+                before = details.set_metadata(self.objects, key, given)
+                if any(name.startswith("x-amz-object-lock-") for name in before.headers):
+                    return "The metadata was saved as a new version. Retention and legal hold stay with the old one."
+                return "The metadata was saved."
+            case "restore":
+                details.restore(self.objects, key, version)
+                return "The version is the newest one now."
+            case "delete_version" | "undelete":  # of the marker that hides the others
+                refused = details.delete(self.objects, [(key, version)])
+                if refused:
+                    raise StoreRefusal(409, "", refused[0])
+                return "The object is back." if action == "undelete" else "The version was deleted."
+            case "retain":
+                mode, until, bypass = (
+                    request.POST.get("mode", ""),
+                    request.POST.get("until", ""),
+                    "bypass" in request.POST,
+                )
+                set_retention(self.objects, key, version, mode, until, bypass=bypass)
+                return "The retention was saved." if mode else "The retention was removed."
+            case "hold" | "release":
+                set_legal_hold(self.objects, key, version, on=action == "hold")
+                return "The legal hold was set." if action == "hold" else "The legal hold was removed."
+        raise PermissionDenied(f"There is no action {action!r}.")
+
+
+def _properties(found: Details) -> list[tuple[str, str]]:
+    """Return the label and value of each optional property that the object has."""
+    headers = found.headers
+    shown = {
+        "Type": found.content_type,
+        "Storage class": headers.get("x-amz-storage-class", ""),
+        "Version": headers.get("x-amz-version-id", ""),
+        "Encryption": headers.get("x-amz-server-side-encryption", ""),
+        "Legal hold": headers.get("x-amz-object-lock-legal-hold", ""),
+        "Restored": headers.get("x-amz-restore", ""),
+    }
+    if until := headers.get("x-amz-object-lock-retain-until-date"):
+        shown["Locked until"] = f"{until} ({headers.get('x-amz-object-lock-mode', '')})"
+    return [(label, value) for label, value in shown.items() if value]
+
+
+def _pairs(request: HttpRequest, field: str) -> list[tuple[str, str]]:
+    """Return the submitted name and value pairs for `field`, skipping those without a name."""
+    names, values = request.POST.getlist(f"{field}_name"), request.POST.getlist(f"{field}_value")
+    return [(name.strip(), value.strip()) for name, value in zip(names, values, strict=False) if name.strip()]

@@ -1,0 +1,1 @@
+"""The cached lookups through which the data plane reads credentials, buckets and subscriptions."""

@@ -1,0 +1,81 @@
+"""Converts app and role rows to the data plane's principals, including their policies."""
+
+from __future__ import annotations
+
+from control.models import AdminUser, App, IamRole
+from control.services.accounts.limits import rates_of
+from control.services.iam import managed_policies
+from control.services.iam.policy_sources import policies_of
+from dataplane.access.policy.identity import IdentityPolicies, read_stored, united
+from dataplane.contracts.identity import PrincipalKind
+from dataplane.contracts.values import Grant, Principal
+
+
+def app_principal(app: App, access_key: str, *, accountless_tenant: str) -> Principal:
+    """Return the principal for an app. `app.tenant` should already be loaded, to avoid another query."""
+    grants = tuple(Grant(action, resource) for action, resource in app.grants.values_list("action", "resource"))
+    return Principal(
+        tenant_id=app.tenant_id,
+        tenant_name=app.tenant.name,
+        app_id=app.pk,
+        app_name=app.name,
+        access_key=access_key,
+        grants=grants,
+        path=app.path,
+        tags=_tags(app),
+        policies=_policies(app),
+        accountless=app.tenant.name == accountless_tenant,
+        rates=rates_of(app.tenant),
+        quota_bytes=app.tenant.quota_bytes,
+    )
+
+
+def role_principal(role: IamRole, *, accountless_tenant: str) -> Principal:
+    return Principal(
+        tenant_id=role.tenant_id,
+        tenant_name=role.tenant.name,
+        app_id=role.pk,
+        app_name=role.name,
+        access_key="",
+        kind=PrincipalKind.ROLE,
+        path=role.path,
+        tags=_tags(role),
+        policies=_policies(role),
+        accountless=role.tenant.name == accountless_tenant,
+        rates=rates_of(role.tenant),
+        quota_bytes=role.tenant.quota_bytes,
+    )
+
+
+def load_app(app_id: int, accountless_tenant: str) -> Principal | None:
+    rows = App.objects.select_related("tenant", "boundary").filter(pk=app_id, enabled=True, tenant__enabled=True)
+    row = rows.first()
+    return None if row is None else app_principal(row, "", accountless_tenant=accountless_tenant)
+
+
+def load_role(role_id: str, accountless_tenant: str) -> Principal | None:
+    row = IamRole.objects.select_related("tenant", "boundary").filter(pk=role_id, tenant__enabled=True).first()
+    return None if row is None else role_principal(row, accountless_tenant=accountless_tenant)
+
+
+def console_user_stamp(user: AdminUser) -> str:
+    """Return a string that identifies a console user together with the user's current role and tenant."""
+    return f"{user.pk}:{user.role}:{user.tenant_id or ''}"
+
+
+def load_console_user(stamp: str) -> str | None:
+    """Return the stamp if it is still that of an active user, else None."""
+    user = AdminUser.objects.filter(pk=stamp.partition(":")[0], is_active=True).first()
+    return stamp if user is not None and console_user_stamp(user) == stamp else None
+
+
+def _policies(owner: App | IamRole) -> IdentityPolicies | None:
+    found, boundary = policies_of(owner), owner.boundary
+    if not found and boundary is None:
+        return None
+    limits = () if boundary is None else (read_stored(managed_policies.text_of(boundary)),)
+    return IdentityPolicies(united(read_stored(source.text) for source in found), limits)
+
+
+def _tags(row: App | IamRole) -> dict[str, tuple[str, ...]]:
+    return {key: (value,) for key, value in row.tags.items()}

@@ -1,0 +1,79 @@
+"""Runs synchronous ORM code in small thread pools with bounded queues and connection recovery."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import TypeVar
+
+from django.db import InterfaceError, OperationalError, close_old_connections, connections
+
+from dataplane.errors import MetadataUnavailable, Overloaded
+from dataplane.metadata.database.timeout_connection import ServerSilent, is_lost
+
+R = TypeVar("R")
+
+WAITING_LIMIT = 512
+"""The maximum number of unfinished calls per pool. Further calls raise `Overloaded`."""
+
+
+class OrmThreads:
+    """A bounded thread pool for ORM code that releases database connections after each call."""
+
+    def __init__(self, name: str, threads: int, *, repeatable: bool) -> None:
+        """Create the pool.
+
+        Set `repeatable` if its calls are read-only, so that they are retried once after a lost connection.
+        """
+        self._name = name
+        self._repeatable = repeatable
+        self._executor = ThreadPoolExecutor(threads, thread_name_prefix=name)
+        self._unfinished = 0
+
+    def submit(self, function: Callable[..., R], *arguments: object) -> asyncio.Future[R]:
+        """Run a function in the pool and return its future. Raises `Overloaded` immediately if the queue is full."""
+        if self._unfinished >= WAITING_LIMIT:
+            raise Overloaded(f"The queue {self._name!r}")
+        call = partial(_in_orm_thread, function, arguments, repeatable=self._repeatable)
+        future = asyncio.get_running_loop().run_in_executor(self._executor, call)
+        self._unfinished += 1
+        future.add_done_callback(self._finished)
+        return future
+
+    def close(self) -> None:
+        self._executor.shutdown(wait=True, cancel_futures=True)
+
+    def _finished(self, _: asyncio.Future[R]) -> None:
+        self._unfinished -= 1
+
+
+def _in_orm_thread(function: Callable[..., R], arguments: tuple[object, ...], *, repeatable: bool) -> R:
+    close_old_connections()
+    try:
+        try:
+            return function(*arguments)
+        except (OperationalError, InterfaceError) as error:
+            if not is_lost(error.__cause__):
+                raise
+            replace_connections()
+            if not repeatable or isinstance(error.__cause__, ServerSilent):
+                raise
+        close_old_connections()
+        return function(*arguments)
+    except (OperationalError, InterfaceError) as error:
+        raise MetadataUnavailable(str(error).strip()) from error
+    finally:
+        close_old_connections()
+
+
+def replace_connections() -> None:
+    """Replace all pooled database connections.
+
+    When one has died, the others usually have too, and would otherwise fail one caller at a time.
+    """
+    for connection in connections.all():
+        pool = getattr(connection, "pool", None)
+        if pool is not None:
+            pool.drain()

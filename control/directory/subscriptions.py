@@ -1,0 +1,67 @@
+"""Looks up the buckets that subscribe to object changes, and the webhooks and remotes that receive them.
+
+The functions query the global database synchronously and without a cache. They are meant for background work and
+infrequent requests.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable
+
+from control.directory.lookups import bucket_records_with
+from control.models import BucketDocument, Remote, Webhook
+from control.services.accounts import remotes, webhooks
+from control.services.accounts.destination_pause import postpone_if_paused
+from dataplane.contracts.values import DocumentKind
+from dataplane.crypto.keys import KeyRing
+from dataplane.notifications import delivery
+from dataplane.notifications.job import SubscribedBucket
+
+
+def bucket_ids_with(kind: DocumentKind, region: str) -> list[int]:
+    documents = BucketDocument.objects.filter(kind=kind, bucket__region__name=region)
+    return list(documents.order_by().values_list("bucket_id", flat=True))
+
+
+def subscribed_buckets(bucket_ids: Collection[int]) -> list[SubscribedBucket]:
+    found = bucket_records_with(DocumentKind.NOTIFICATION, bucket_ids)
+    by_tenant = webhook_ids({bucket.tenant_id for bucket, _ in found})
+    return [SubscribedBucket(bucket, text, by_tenant[bucket.tenant_id]) for bucket, text in found]
+
+
+def webhook_ids(tenant_ids: Iterable[int]) -> dict[int, dict[str, int]]:
+    """Return the IDs of the enabled webhooks, by tenant ID and name."""
+    found: dict[int, dict[str, int]] = defaultdict(dict)
+    rows = Webhook.objects.filter(tenant_id__in=list(tenant_ids), enabled=True)
+    for tenant_id, name, webhook_id in rows.values_list("tenant_id", "name", "pk"):
+        found[tenant_id][name] = webhook_id
+    return found
+
+
+def remote_ids(tenant_id: int) -> dict[str, int]:
+    return dict(Remote.objects.filter(tenant_id=tenant_id).values_list("name", "pk"))
+
+
+def open_remote(
+    tenant_id: int, name: str, key_ring: KeyRing, remote_id: int | None = None
+) -> tuple[str, str, str, str] | None:
+    """Return the URL, region, access key and secret key of a remote. Raise `Postponed` if it is paused.
+
+    With `remote_id`, a later remote that has the same name is not found.
+    """
+    rows = Remote.objects.filter(tenant_id=tenant_id, name=name).select_related("tenant")
+    row = (rows if remote_id is None else rows.filter(pk=remote_id)).first()
+    if row is None:
+        return None
+    postpone_if_paused(row)
+    return row.url, row.region, row.access_key, remotes.open_secret(row, key_ring=key_ring)
+
+
+def open_webhook(webhook_id: int, key_ring: KeyRing) -> delivery.Webhook | None:
+    """Return a webhook's URL and secret, or None if it is deleted or disabled. Raise `Postponed` if it is paused."""
+    row = Webhook.objects.filter(pk=webhook_id, enabled=True).select_related("tenant").first()
+    if row is None:
+        return None
+    postpone_if_paused(row)
+    return delivery.Webhook(row.url, webhooks.open_secret(row, key_ring=key_ring))

@@ -1,0 +1,196 @@
+"""Reads and modifies an object's metadata, tags and versions through `BucketObjects`."""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from email.utils import parsedate_to_datetime
+from http import HTTPStatus
+from typing import Final
+from urllib.parse import quote, unquote, urlencode
+
+from anvil.s3 import protocol
+from anvil.s3.protocol import DeleteTarget, Version
+from control.object_access.client import BucketObjects, StoreRefusal
+from control.object_access.signing import object_path
+
+METADATA: Final = "x-amz-meta-"
+DESCRIPTIVE: Final = ("content-type", "cache-control", "content-disposition", "content-encoding", "content-language")
+"""The standard headers that are returned with downloads and that users can edit along with the metadata."""
+_KEPT: Final = (
+    "expires",
+    "x-amz-storage-class",
+    "x-amz-website-redirect-location",
+    "x-amz-server-side-encryption",
+    "x-amz-server-side-encryption-aws-kms-key-id",
+)
+"""The headers that must be sent explicitly for a copy to preserve them."""
+_LINK: Final = f"{METADATA}anvil-link"
+_ENCODED: Final = re.compile(r"=\?UTF-8\?B\?([A-Za-z0-9+/=]*)\?=")
+_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
+MAX_VERSIONS: Final = 100
+"""The maximum number of versions shown on an object's page."""
+MAX_DELETES: Final = 1_000
+"""The maximum number of keys that S3 allows in one DeleteObjects request."""
+
+
+@dataclass(frozen=True, slots=True)
+class Details:
+    key: str
+    size: int
+    modified: datetime
+    headers: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def content_type(self) -> str:
+        return self.headers.get("content-type", "")
+
+    @property
+    def metadata(self) -> dict[str, str]:
+        found = {name: value for name, value in self.headers.items() if name.startswith(METADATA)}
+        return {name.removeprefix(METADATA): _readable(value) for name, value in sorted(found.items())}
+
+
+def _readable(value: str) -> str:
+    """Decode a value that the store sent as `=?UTF-8?B?S8O2bG4=?=`, which is how it sends what is not ASCII.
+
+    Anything else is the user's own text, even if it looks like an encoded word. Control characters stay encoded,
+    because a form field cannot hold them.
+    """
+    encoded = _ENCODED.fullmatch(value)
+    try:
+        text = value if encoded is None else base64.b64decode(encoded[1], validate=True).decode()
+    except ValueError:
+        return value
+    return value if _CONTROL.search(text) else text
+
+
+def describe(objects: BucketObjects, key: str, version: str = "") -> Details:
+    """Return an object's details from a HEAD request.
+
+    Raises `StoreRefusal` on failure, including when a delete marker hides the object.
+    """
+    headers = objects.ask("HEAD", key, query=_of_version(version)).headers
+    modified = parsedate_to_datetime(headers["last-modified"])
+    return Details(key, int(headers.get("content-length", 0)), modified, headers)
+
+
+def versions_of(objects: BucketObjects, key: str) -> list[Version]:
+    """Return an object's versions, newest first.
+
+    Longer keys with the same prefix sort after it and are filtered out.
+    """
+    page = objects.list_versions(protocol.versions_query(key, limit=MAX_VERSIONS))
+    return [version for version in page.versions if version.key == key]
+
+
+def tags_of(objects: BucketObjects, key: str, version: str = "") -> dict[str, str]:
+    return protocol.read_tags(objects.ask("GET", key, query=[("tagging", ""), *_of_version(version)]).body)
+
+
+def set_tags(objects: BucketObjects, key: str, tags: Sequence[tuple[str, str]]) -> None:
+    send_document(objects, "PUT", key, "tagging", protocol.tagging_body(tags))
+
+
+def link_target(objects: BucketObjects, found: Details) -> str | None:
+    """Return the key that the object points to, or None if it is not a link.
+
+    HEAD describes the target, so only a listing can distinguish a link from a plain object with the same metadata.
+    """
+    if _LINK not in found.headers:
+        return None
+    version_id = found.headers.get("x-amz-version-id", "null")
+    if any(each.id == version_id and each.size for each in versions_if_allowed(objects, found.key)):
+        return None
+    return unquote(_readable(found.headers[_LINK]).partition("?")[0])
+
+
+def set_metadata(objects: BucketObjects, key: str, headers: Mapping[str, str]) -> Details:
+    """Replace all metadata by copying the object onto itself, and return its previous details.
+
+    Raises `StoreRefusal` on failure, and for a link, which the copy would replace with its target.
+    """
+    found = describe(objects, key)
+    if (target := link_target(objects, found)) is not None:
+        raise StoreRefusal(HTTPStatus.CONFLICT, "", f"This is a link. Change the metadata of its target, {target}.")
+    source = {
+        "x-amz-copy-source": object_path(objects.bucket, key),
+        "x-amz-copy-source-if-match": found.headers["etag"],
+        "x-amz-metadata-directive": "REPLACE",
+    }
+    objects.ask("PUT", key, headers={**headers, **_kept(found), **_acl_of(objects, key), **source})
+    return found
+
+
+def restore(objects: BucketObjects, key: str, version: str) -> None:
+    """Restore a version by copying it, with its ACL, to a new current version. A link is restored as a link."""
+    found, acl = describe(objects, key, version), _acl_of(objects, key, version)
+    if link_target(objects, found) is None:
+        source = {"x-amz-copy-source": f"{object_path(objects.bucket, key)}?versionId={quote(version)}"}
+        objects.ask("PUT", key, headers={**_kept(found), **acl, **source})
+    else:
+        tags = tags_of(objects, key, version)
+        tagging = {"x-amz-tagging": urlencode(tags)} if tags else {}
+        objects.ask("PUT", key, headers={_LINK: found.headers[_LINK], **acl, **tagging})
+
+
+def _kept(found: Details) -> dict[str, str]:
+    return {name: found.headers[name] for name in _KEPT if name in found.headers}
+
+
+def _acl_of(objects: BucketObjects, key: str, version: str = "") -> dict[str, str]:
+    """Return the headers that give a copy the object's ACL. Without them a copy is private."""
+    try:
+        reply = objects.ask("GET", key, query=[("acl", ""), *_of_version(version)], headers={"x-anvil-stored-acl": "1"})
+    except StoreRefusal as refusal:
+        if refusal.status != HTTPStatus.FORBIDDEN:
+            raise
+        reason = "Nothing was changed: to keep the object's ACL, this identity needs s3:GetObjectAcl."
+        raise StoreRefusal(refusal.status, refusal.code, reason) from None
+    return protocol.read_acl_headers(reply.body)
+
+
+def delete(objects: BucketObjects, items: Sequence[tuple[str, str]]) -> list[str]:
+    """Delete up to `MAX_DELETES` (key, version) pairs, and return the failures as `key: reason`.
+
+    In a versioned bucket, an empty version creates a delete marker.
+    """
+    body = protocol.delete_body(DeleteTarget(key, version) for key, version in items)
+    failures = protocol.read_delete_failures(send_document(objects, "POST", "", "delete", body))
+    return [f"{failure.key}: {failure.message}" for failure in failures]
+
+
+def send_document(
+    objects: BucketObjects,
+    method: str,
+    key: str,
+    subresource: str,
+    body: bytes,
+    *,
+    version: str = "",
+    headers: Mapping[str, str] | None = None,
+) -> bytes:
+    sent = {**protocol.content_md5(body), **(headers or {})}
+    return objects.ask(method, key, query=[(subresource, ""), *_of_version(version)], headers=sent, body=body).body
+
+
+def _of_version(version: str) -> list[tuple[str, str]]:
+    return [("versionId", version)] if version else []
+
+
+def tags_if_allowed(objects: BucketObjects, key: str, version: str = "") -> dict[str, str] | None:
+    """Return the object's tags, or None if the request is rejected."""
+    try:
+        return tags_of(objects, key, version)
+    except StoreRefusal:
+        return None
+
+
+def versions_if_allowed(objects: BucketObjects, key: str) -> list[Version]:
+    try:
+        return versions_of(objects, key)
+    except StoreRefusal:
+        return []

@@ -1,0 +1,32 @@
+"""Highlights search terms in a snippet, using the same tokenizer as the index."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from itertools import groupby
+from operator import itemgetter
+from typing import NamedTuple
+
+from dataplane.search.model.analysis import tokens
+from dataplane.search.model.query_tree import Term
+
+
+class Part(NamedTuple):
+    text: str
+    is_match: bool
+
+
+def marked(snippet: str, wanted: Iterable[Term], word_forms: Collection[str] = ()) -> list[Part]:
+    """Split the snippet into the parts that match a word of the terms or one of its other forms, and the rest."""
+    words = [word for term in wanted for word in term.words]
+    flags = bytearray(len(snippet))
+    for token in tokens(snippet):
+        for word in words:
+            if token.text in (word.text, *word_forms) or (word.prefix and token.text.startswith(word.text)):
+                # A single character of a dense script matches the pair that it begins.
+                end = token.start + 1 if word.dense and word.prefix and len(word.text) == 1 else token.end
+                flags[token.start : end] = b"\1" * (end - token.start)
+    return [
+        Part("".join(character for character, _ in group), bool(is_match))
+        for is_match, group in groupby(zip(snippet, flags, strict=True), key=itemgetter(1))
+    ]

@@ -1,0 +1,109 @@
+"""Issues temporary credentials that let a console user access a bucket as one of its tenant's apps or roles.
+
+Console users have no S3 permissions of their own and act with those of the selected identity. For read-only viewers, a
+session policy restricts access to listings and settings, excluding object contents.
+"""
+
+from __future__ import annotations
+
+import json
+import secrets
+import time
+from dataclasses import dataclass
+
+from django.db.models import QuerySet
+
+from control.directory.identities import console_user_stamp
+from control.iam.keys import TEMPORARY_KEY, new_key_id
+from control.models import AdminUser, Credential, IamRole
+from control.object_access.signing import SigningKey
+from dataplane.access.policy.principals import ROOT_APP
+from dataplane.access.sessions import SessionClaims, seal_claims
+from dataplane.contracts.identity import PrincipalKind, Session
+from dataplane.crypto.keys import KeyRing
+from dataplane.errors import NoSuchResource
+
+MAX_IDENTITIES = 200
+"""The maximum number of identities offered for selection. Others can be specified in the URL."""
+_LOOKS = json.dumps(
+    {
+        "Version": "2012-10-17",
+        "Statement": [
+            {"Effect": "Allow", "Action": ["s3:ListBucket*", "s3:GetBucket*", "s3:Get*Configuration"], "Resource": "*"}
+        ],
+    },
+    separators=(",", ":"),
+)
+"""The session policy for read-only viewers, which allows only listing and reading bucket settings."""
+_NAME_LIMIT = 64
+"""The maximum length of a session name."""
+
+
+@dataclass(frozen=True, slots=True)
+class Identity:
+    kind: PrincipalKind
+    name: str
+    behind: str
+    """An access key of the app, or the role's id."""
+
+    @property
+    def value(self) -> str:
+        """The string that represents the identity in forms and URLs."""
+        return f"{'role' if self.kind is PrincipalKind.ROLE else 'app'}:{self.name}"
+
+
+def identities_of(tenant_id: int) -> list[Identity]:
+    """Return the tenant's selectable apps and roles.
+
+    The `root` app comes first, because it has full access unless its grants were revoked.
+    """
+    found: dict[str, Identity] = {}
+    for row in _credentials(tenant_id)[: 2 * MAX_IDENTITIES]:
+        found.setdefault(row.app.name, Identity(PrincipalKind.USER, row.app.name, row.access_key))
+    apps = sorted(found.values(), key=lambda identity: identity.name != ROOT_APP)
+    roles = IamRole.objects.filter(tenant_id=tenant_id).order_by("name").values_list("name", "pk")
+    return [*apps, *(Identity(PrincipalKind.ROLE, name, str(pk)) for name, pk in roles[:MAX_IDENTITIES])][
+        :MAX_IDENTITIES
+    ]
+
+
+def identity_named(tenant_id: int, value: str) -> Identity:
+    """Return the identity for a form or URL value.
+
+    Raises `NoSuchResource` if there is none, for example because it was deleted or disabled after the page was
+    rendered.
+    """
+    kind, _, name = value.partition(":")
+    if kind == "role":
+        role_id = IamRole.objects.filter(tenant_id=tenant_id, name=name).values_list("pk", flat=True).first()
+        if role_id is not None:
+            return Identity(PrincipalKind.ROLE, name, str(role_id))
+    elif kind == "app":
+        credential = _credentials(tenant_id).filter(app__name=name).first()
+        if credential is not None:
+            return Identity(PrincipalKind.USER, name, credential.access_key)
+    raise NoSuchResource("app or role with a usable credential", value[:128])
+
+
+def signing_key(identity: Identity, user: AdminUser, *, region: str, key_ring: KeyRing, seconds: int) -> SigningKey:
+    """Issue a temporary credential for the identity.
+
+    It is valid for `seconds`, but does not outlive the identity or the user's account and role.
+    """
+    now = int(time.time())
+    name = user.get_username()[:_NAME_LIMIT]
+    claims = SessionClaims(
+        access_key=new_key_id(TEMPORARY_KEY),
+        secret_key=secrets.token_hex(20),
+        kind=identity.kind,
+        behind=identity.behind,
+        session=Session(name, now, now + seconds, source_identity=name),
+        policies=None if user.changes_objects else (_LOOKS,),
+        console_user=console_user_stamp(user),
+    )
+    return SigningKey(claims.access_key, claims.secret_key, seal_claims(key_ring, claims), region)
+
+
+def _credentials(tenant_id: int) -> QuerySet[Credential]:
+    usable = Credential.objects.filter(app__tenant_id=tenant_id, enabled=True, app__enabled=True)
+    return usable.select_related("app").order_by("app__name", "pk")

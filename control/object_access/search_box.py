@@ -1,0 +1,92 @@
+"""Parses the input of the console's search box into a search query.
+
+late invoice -draft "past due" pay*      words of the text, in the syntax of `dataplane/search/model/query_tree.py`
+team:blue pages>10 -team:red             tags, metadata and built-in object fields
+size>1mb modified:2026-01 *.pdf          sizes with units, whole days, months and years, key suffixes
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from dataplane.errors import InvalidArgument
+from dataplane.search.model.query_tree import QUOTES
+
+_PIECE: Final = re.compile(r'-?"[^"]*(?:"|$)|(?:[^\s"]|"[^"]*(?:"|$))+')
+_CONDITION: Final = re.compile(
+    r"(?P<minus>-?)(?P<name>(?:tag:)?[^\W\d][\w.-]*)(?P<operator>!=|>=|<=|:|=|>|<)(?!//)(?P<value>.+)", re.DOTALL
+)
+_OPERATORS: Final[Mapping[str, str]] = {
+    ":": "$eq", "=": "$eq", "!=": "$ne", ">": "$gt", ">=": "$gte", "<": "$lt", "<=": "$lte",
+}  # fmt: skip
+_OPPOSITES: Final[Mapping[str, str]] = {
+    "$eq": "$ne", "$ne": "$eq", "$gt": "$lte", "$gte": "$lt", "$lt": "$gte", "$lte": "$gt",
+}  # fmt: skip
+_NUMBER: Final = re.compile(r"-?[0-9]{1,15}(\.[0-9]{1,15})?")
+_SIZE: Final = re.compile(r"(?P<number>[0-9]{1,15}(\.[0-9]{1,15})?) ?(?P<unit>[kmgt]?)i?b?", re.IGNORECASE)
+_UNITS: Final = "kmgt"
+
+
+@dataclass(frozen=True, slots=True)
+class TypedSearch:
+    text: str = ""
+    suffix: str = ""
+    conditions: list[dict[str, Any]] = field(default_factory=list)
+
+    def document(self) -> dict[str, Any]:
+        """Return the query as the JSON body of `POST /BUCKET?search`."""
+        return {
+            "text": self.text,
+            "suffix": self.suffix,
+            "filter": {"$and": self.conditions} if self.conditions else None,
+        }
+
+
+def read_typed(typed: str) -> TypedSearch:
+    """Parse the text of the search box. Raises `InvalidArgument` for an invalid size or more than one suffix."""
+    words: list[str] = []
+    endings: list[str] = []
+    conditions: list[dict[str, Any]] = []
+    for piece in pieces(typed):
+        if found := _CONDITION.fullmatch(piece):
+            conditions.append(_condition(found))
+        elif piece.startswith("*.") and len(piece) > len("*."):
+            endings.append(piece[1:])
+        else:
+            words.append(piece)
+    if len(endings) > 1:
+        raise InvalidArgument("search", " *".join(["", *endings]).strip(), "a name has one ending; search for one")
+    return TypedSearch(" ".join(words), "".join(endings), conditions)
+
+
+def pieces(typed: str) -> Iterator[str]:
+    """Split the input into words, quoted phrases and conditions."""
+    yield from (found[0] for found in _PIECE.finditer(typed.translate(QUOTES)))
+
+
+def _condition(found: re.Match[str]) -> dict[str, Any]:
+    name, value = found["name"], found["value"].strip('"')
+    operator = _OPERATORS[found["operator"]]
+    if found["minus"]:
+        operator = _OPPOSITES[operator]
+    match name:
+        case "size":
+            return {name: {operator: _bytes(value)}}
+        case "modified":
+            return {name: {operator: value}}
+    if value.endswith("*") and operator == "$eq":
+        return {name: {"$startsWith": value[:-1]}}
+    if operator in ("$eq", "$ne") or not _NUMBER.fullmatch(value):
+        return {name: {operator: value}}
+    return {name: {operator: float(value)}}
+
+
+def _bytes(value: str) -> int:
+    found = _SIZE.fullmatch(value)
+    if found is None:
+        raise InvalidArgument("size", value[:64], "it must be a number with or without a unit, as 1024, 20kb or 1.5gb")
+    power = _UNITS.index(found["unit"].lower()) + 1 if found["unit"] else 0
+    return round(float(found["number"]) * (1 << 10 * power))

@@ -1,0 +1,184 @@
+"""Manages backup schedules and assigns due backups to nodes."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass
+from datetime import timedelta
+from typing import NamedTuple
+
+from django.db import transaction
+from django.db.models import Count, F, Min, Q
+from django.db.models.functions import Least, Now
+
+from control.backup_destination import BackupPlace
+from control.models import BackupSchedule, Region
+from control.services import audit
+from control.services.origin import Origin
+from dataplane.crypto.keys import KeyRing
+from dataplane.errors import InvalidArgument, NoSuchResource
+
+SHORTEST_SECONDS = 300
+AGAIN_SECONDS = 3600
+"""The delay before retrying a failed backup, unless the schedule's interval is shorter."""
+
+LATE_SECONDS = 3600
+"""The time after which an overdue backup counts as late. Nodes check for due backups several times a minute."""
+
+
+class Standing(NamedTuple):
+    """A summary of backup schedules: the total, those whose last attempt failed, and those overdue or paused."""
+
+    schedules: int
+    failed: int
+    late: int
+    oldest: str | None
+    """The ID of the oldest among the latest backups of all schedules."""
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """The settings of a backup schedule. None keeps the existing value, or selects the default for a new schedule."""
+
+    every_seconds: int | None = None
+    keep: int | None = None
+    verify_every_seconds: int | None = None
+
+
+_DEFAULTS = {"every_seconds": 24 * 3600, "keep": 7}
+_AUDITED = ("place", "node_id", "endpoint_url", "access_key", "every_seconds", "keep", "verify_every_seconds", "paused")
+
+
+def validate_period(every_seconds: int | None) -> None:
+    if every_seconds is not None and every_seconds < SHORTEST_SECONDS:
+        raise InvalidArgument("every", str(every_seconds), f"at least {SHORTEST_SECONDS} seconds are needed")
+
+
+def put(
+    region: Region,
+    place: BackupPlace,
+    settings: Settings,
+    *,
+    node_id: str,
+    resume: bool,
+    key_ring: KeyRing,
+    origin: Origin,
+) -> BackupSchedule:
+    """Create or update the schedule for a destination. `node_id` is the node with the folder, or empty for a bucket.
+
+    A backup is due immediately only if the schedule is new, resumed or failing, because an extra backup would displace
+    an older one.
+    """
+    validate_period(settings.every_seconds)
+    key_id, sealed = key_ring.seal(place.secret_key.encode(), _context(place.text))
+    changes = {
+        "node_id": node_id if place.is_local else "",
+        "bucket": place.bucket,
+        "folder": place.folder,
+        "endpoint_url": place.endpoint_url,
+        "endpoint_region": place.endpoint_region,
+        "access_key": place.access_key,
+        "sealed_secret": sealed,
+        "key_id": key_id,
+        **{name: value for name, value in asdict(settings).items() if value is not None},
+    }
+    with transaction.atomic():
+        schedule, is_new = BackupSchedule.objects.select_for_update().get_or_create(
+            region=region, place=place.text, defaults=_DEFAULTS
+        )
+        before = None if is_new else audit.snapshot(schedule, *_AUDITED)
+        wait = 0 if resume or schedule.last_error else settings.every_seconds or schedule.every_seconds
+        BackupSchedule.objects.filter(pk=schedule.pk).update(
+            **changes, paused=schedule.paused and not resume, due_at=Least(F("due_at"), Now() + timedelta(seconds=wait))
+        )
+        schedule.refresh_from_db()
+        audit.record(origin, "backup.schedule", place.text, before=before, after=audit.snapshot(schedule, *_AUDITED))
+    return schedule
+
+
+def scheduled(region: Region, place: str) -> BackupSchedule:
+    """Return the schedule for a destination. Raises `NoSuchResource`."""
+    schedule = BackupSchedule.objects.filter(region=region, place=place).first()
+    if schedule is None:
+        raise NoSuchResource("scheduled backup", place)
+    return schedule
+
+
+def remove(region: Region, place: str, *, origin: Origin) -> None:
+    """Delete the schedule for a destination, leaving its backups in place."""
+    with transaction.atomic():
+        schedule = BackupSchedule.objects.select_for_update().filter(region=region, place=place).first()
+        if schedule is None:
+            raise NoSuchResource("scheduled backup", place)
+        before = audit.snapshot(schedule, *_AUDITED)
+        schedule.delete()
+        audit.record(origin, "backup.unschedule", place, before=before)
+
+
+def take_due(region: str, node_id: str) -> BackupSchedule | None:
+    """Claim a due schedule for this node, or return None. No other node can claim it until it is due again."""
+    with transaction.atomic():
+        due = BackupSchedule.objects.select_for_update(skip_locked=True, of=("self",)).filter(
+            region__name=region, paused=False, due_at__lte=Now(), node_id__in=("", node_id)
+        )
+        schedule = due.order_by("due_at").first()
+        if schedule is not None:
+            schedule.due_at = Now() + timedelta(seconds=schedule.every_seconds)
+            schedule.save(update_fields=["due_at"])
+    return schedule
+
+
+def is_verification_due(schedule: BackupSchedule) -> bool:
+    """Return whether the next backup is the last one before the verification interval would be exceeded."""
+    if not schedule.verify_every_seconds:
+        return False
+    since = Now() - timedelta(seconds=schedule.verify_every_seconds - schedule.every_seconds)
+    return not BackupSchedule.objects.filter(pk=schedule.pk, verified_at__gt=since).exists()
+
+
+def verified(schedule: BackupSchedule) -> None:
+    BackupSchedule.objects.filter(pk=schedule.pk).update(verified_at=Now())
+
+
+def done(schedule: BackupSchedule, backup_id: str | None, problem: str = "") -> None:
+    """Record a finished backup; its id is None if it lacks content.
+
+    A `problem` raises the alert, but does not bring the next backup forward, because each one pushes an old one out.
+    """
+    BackupSchedule.objects.filter(pk=schedule.pk).update(
+        last_backup=backup_id or F("last_backup"), last_error=problem[:1000]
+    )
+
+
+def failed(schedule: BackupSchedule, reason: str) -> None:
+    again = Now() + timedelta(seconds=min(AGAIN_SECONDS, schedule.every_seconds))
+    BackupSchedule.objects.filter(pk=schedule.pk).update(last_error=reason[:1000], due_at=again)
+
+
+def standing(region: str) -> Standing:
+    """Summarize all backup schedules in the region, regardless of which node runs them."""
+    late = Now() - timedelta(seconds=LATE_SECONDS)
+    found = BackupSchedule.objects.filter(region__name=region).aggregate(
+        schedules=Count("pk"),
+        failed=Count("pk", filter=~Q(last_error="")),
+        late=Count("pk", filter=Q(last_error="") & (Q(due_at__lt=late) | Q(paused=True))),
+        oldest=Min("last_backup", filter=~Q(last_backup="")),
+    )
+    return Standing(**found)
+
+
+def place_of(schedule: BackupSchedule, key_ring: KeyRing) -> BackupPlace:
+    """Return the schedule's destination with its decrypted secret. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+    secret = key_ring.open(schedule.key_id, bytes(schedule.sealed_secret or b""), _context(schedule.place))
+    return BackupPlace(
+        schedule.place,
+        schedule.bucket,
+        schedule.folder,
+        schedule.endpoint_url,
+        schedule.endpoint_region,
+        schedule.access_key,
+        secret.decode(),
+    )
+
+
+def _context(place: str) -> str:
+    return f"backup-schedule:{place}"

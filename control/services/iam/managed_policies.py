@@ -1,0 +1,170 @@
+"""Manages IAM managed policies. Each has up to five versions, of which only the default is in force."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from django.db import transaction
+from django.db.models.functions import Now
+
+from control.models import IamPolicy, IamPolicyVersion, Tenant
+from control.services.iam import entities
+from control.services.iam.aws_policies import AWS_POLICIES
+from control.services.iam.identity_policies import check_length
+from control.services.invalidations import Changed, announce
+from control.services.origin import Origin
+from dataplane.access.policy.identity import parse_identity_policy
+from dataplane.errors import InUse, NoSuchResource, QuotaExceeded
+
+AWS = "aws"
+"""The name used in place of a tenant name for AWS managed policies."""
+MAX_POLICIES = 1_500
+MAX_VERSIONS = 5
+MAX_CHARACTERS = 6_144
+MAX_NAME = 128
+
+
+def of_aws(name: str) -> IamPolicy:
+    """Return the row for an AWS managed policy, creating it on first use. Raises `NoSuchResource`."""
+    if name not in AWS_POLICIES:
+        raise NoSuchResource("policy", f"arn:aws:iam::aws:policy/{name}")
+    return IamPolicy.objects.get_or_create(tenant=None, name=name)[0]
+
+
+def called(tenant: Tenant, label: str) -> IamPolicy:
+    """Return the policy labelled `TENANT/NAME` or `aws/NAME`. Raises `NoSuchResource`."""
+    owner, _, name = label.rpartition("/")
+    if owner == AWS and name in AWS_POLICIES:
+        return of_aws(name)
+    found = tenant.iam_policies.filter(name=name).first() if owner in ("", tenant.name) else None
+    if found is None:
+        raise NoSuchResource(f"policy of the tenant {tenant.name} or of aws", label)
+    return found
+
+
+def text_of(policy: IamPolicy, number: int | None = None) -> str:
+    """Return the text of the given policy version, or of the default version. Raises `NoSuchResource`."""
+    if policy.tenant_id is None:
+        return AWS_POLICIES[policy.name]
+    return version(policy, policy.default_version if number is None else number).text
+
+
+def version(policy: IamPolicy, number: int) -> IamPolicyVersion:
+    found = policy.versions.filter(number=number).first()
+    if found is None:
+        raise NoSuchResource(f"version of the policy {policy.name}", f"v{number}")
+    return found
+
+
+def create(
+    tenant_id: int, name: str, text: str, *, path: str, description: str, tags: Mapping[str, str], origin: Origin
+) -> IamPolicy:
+    entities.check_name(name, "policyName", MAX_NAME)
+    _check(text)
+    with transaction.atomic():
+        tenant = entities.locked_tenant(tenant_id)
+        entities.check_free(tenant.iam_policies.all(), "policy", name)
+        entities.check_room(tenant.iam_policies.all(), "managed policies", MAX_POLICIES)
+        policy = IamPolicy.objects.create(
+            tenant=tenant,
+            name=name,
+            path=entities.check_path(path),
+            description=description[:1000],
+            tags=entities.check_tags(tags),
+        )
+        policy.versions.create(number=1, text=text)
+        entities.record(origin, "iam_policy.create", policy, after={"path": path, "text": text})
+    return policy
+
+
+def add_version(policy: IamPolicy, text: str, *, as_default: bool, origin: Origin) -> IamPolicyVersion:
+    _check(text)
+    with transaction.atomic():
+        row = _locked(policy)
+        if row.versions.count() >= MAX_VERSIONS:
+            raise QuotaExceeded("The number of versions of a policy", MAX_VERSIONS)
+        row.last_version += 1
+        created = row.versions.create(number=row.last_version, text=text)
+        if as_default:
+            row.default_version = created.number
+        _save(row)
+        entities.record(
+            origin, "iam_policy.add_version", row, after={f"v{created.number}": text, "default": as_default}
+        )
+    return created
+
+
+def set_default(policy: IamPolicy, number: int, *, origin: Origin) -> None:
+    with transaction.atomic():
+        row = _locked(policy)
+        chosen = version(row, number)
+        parse_identity_policy(chosen.text)
+        before, row.default_version = row.default_version, chosen.number
+        _save(row)
+        entities.record(origin, "iam_policy.set_default", row, before={"version": before}, after={"version": number})
+
+
+def delete_version(policy: IamPolicy, number: int, *, origin: Origin) -> None:
+    """Delete a policy version. Raises `InUse` for the default version."""
+    with transaction.atomic():
+        row = _locked(policy)
+        found = version(row, number)
+        if row.default_version == number:
+            raise InUse("policy version", f"v{number}", "the policy itself, as its default version")
+        entities.record(origin, "iam_policy.delete_version", row, before={f"v{number}": found.text})
+        found.delete()
+
+
+def set_tags(policy: IamPolicy, tags: Mapping[str, str], *, origin: Origin) -> None:
+    with transaction.atomic():
+        row = _locked(policy)
+        before, row.tags = row.tags, entities.check_tags(tags)
+        row.save(update_fields=["tags"])
+        entities.record(origin, "iam_policy.update", row, before={"tags": before}, after={"tags": row.tags})
+
+
+def delete(policy: IamPolicy, *, origin: Origin) -> None:
+    """Delete a policy. Raises `InUse` if it is attached, is a permissions boundary, or has non-default versions."""
+    with transaction.atomic():
+        row = _locked(policy)
+        assert row.tenant_id is not None, "an AWS managed policy cannot be locked"
+        users = attachments(row, row.tenant_id) + boundaries(row, row.tenant_id)
+        if users or row.versions.count() > 1:
+            versions = row.versions.count() - 1
+            raise InUse("policy", row.name, f"{users} users, groups and roles, and {versions} other versions")
+        entities.record(origin, "iam_policy.delete", row, before={"text": text_of(row)})
+        row.delete()
+
+
+def attachments(policy: IamPolicy, tenant_id: int) -> int:
+    """Count the tenant's users, groups and roles that have the policy. AWS's policies are shared by all tenants."""
+    return sum(rows.filter(tenant_id=tenant_id).count() for rows in (policy.apps, policy.groups, policy.roles))
+
+
+def boundaries(policy: IamPolicy, tenant_id: int) -> int:
+    """Count the tenant's users and roles that have the policy as their permissions boundary."""
+    return sum(rows.filter(tenant_id=tenant_id).count() for rows in (policy.bounded_apps, policy.bounded_roles))
+
+
+def _check(text: str) -> None:
+    parse_identity_policy(text)
+    check_length(text, "The length of a policy", MAX_CHARACTERS)
+
+
+def _locked(policy: IamPolicy) -> IamPolicy:
+    """Lock the policy's tenant and reload the policy.
+
+    Raises `NoSuchResource` if it is missing or is an AWS managed policy, which cannot be modified.
+    """
+    if policy.tenant_id is not None:
+        entities.locked_tenant(policy.tenant_id)
+        row = IamPolicy.objects.select_related("tenant").filter(pk=policy.pk).first()
+        if row is not None:
+            return row
+    raise NoSuchResource("policy of your own", policy.name)
+
+
+def _save(policy: IamPolicy) -> None:
+    policy.updated_at = Now()
+    policy.save(update_fields=["default_version", "last_version", "updated_at"])
+    announce(Changed.TENANT, policy.tenant_id or 0)

@@ -1,0 +1,43 @@
+"""Sends cache invalidations to all workers as PostgreSQL notifications, delivered only if the change commits.
+
+`control/directory/invalidation.py` receives them. The payload is `KIND:KEY`, where KEY is the cache key. Cluster nodes
+also send the same notices to each other, for nodes that cannot receive database notifications.
+"""
+
+from __future__ import annotations
+
+import enum
+from functools import partial
+
+from django.db import transaction
+
+from control.deployment import installed_if_any
+
+CHANNEL = "anvil_invalidate"
+
+
+class Changed(enum.StrEnum):
+    BUCKET = "bucket"
+    """A bucket changed. The key is its name."""
+    CREDENTIAL = "credential"
+    """A credential changed. The key is its access key."""
+    APP = "app"
+    """An app's permissions or state changed. The key is its ID."""
+    ENCRYPTION_KEY = "encryption_key"
+    """An encryption key changed. The key of the notice is the tenant's ID."""
+    TENANT = "tenant"
+    """A tenant changed. The key is its ID."""
+    TRACE = "trace"
+    """A live request trace changed. The key is the watcher's ID."""
+
+
+def announce(kind: Changed, key: str | int) -> None:
+    connection = transaction.get_connection()
+    if not connection.in_atomic_block:
+        raise RuntimeError(f"notice of a changed {kind} outside the transaction of its change")
+    notice = f"{kind}:{key}"
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT pg_notify(%s, %s)", [CHANNEL, notice])
+    deployment = installed_if_any()
+    if deployment is not None and deployment.tell_nodes is not None:
+        transaction.on_commit(partial(deployment.tell_nodes, notice), robust=True)

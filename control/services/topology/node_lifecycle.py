@@ -1,0 +1,122 @@
+"""Drains, reactivates and removes registered nodes. Draining a node marks its stores as leaving."""
+
+from __future__ import annotations
+
+from django.db import transaction
+from django.db.models import Q, QuerySet
+
+from control.models import Node, NodeState, Store
+from control.services import audit
+from control.services.lookup import region_named
+from control.services.origin import Origin
+from control.services.topology import shard_counts, stores
+from control.sizes import in_units
+from dataplane.contracts.values import StoreState
+from dataplane.errors import InvalidArgument, NodeNotEmpty, NoSuchResource
+
+LEAST_OF_AN_ID = 4
+"""The minimum length of a prefix that can stand for a node ID."""
+
+
+def node_named(name: str, *, region: str | None = None) -> Node:
+    """Return the node that is uniquely identified by an ID, an ID prefix or a host name."""
+    nodes = Node.objects.select_related("region", "cell")
+    if region is not None:
+        nodes = nodes.filter(region=region_named(region))
+    wanted = Q(node_id=name) | Q(hostname=name)
+    if len(name) >= LEAST_OF_AN_ID:
+        wanted |= Q(node_id__startswith=name)
+    found = list(nodes.filter(wanted).order_by("node_id"))
+    exact = [node for node in found if node.node_id == name] or found
+    if not exact:
+        raise NoSuchResource("node", name)
+    if len(exact) > 1:
+        ids = ", ".join(node.node_id for node in exact[:5])
+        raise InvalidArgument("node", name, f"{len(exact)} nodes are called so: {ids}; name one by its id.")
+    return exact[0]
+
+
+def drain(node: Node, *, force: bool = False, origin: Origin) -> Node:
+    """Start moving a node's shards to other nodes while it continues to serve. The call is idempotent.
+
+    Raises `InvalidArgument` for the last node with stores and, unless `force` is set, if too few nodes would remain for
+    a blob that spans all of them.
+    """
+    with transaction.atomic():
+        stores.require_places_elsewhere(node, force=force)
+        locked = _locked(node)
+        if locked.state != NodeState.ACTIVE:
+            return locked
+        _set_state(locked, NodeState.DRAINING, "node.drain", origin)
+        for store in _stores_of(locked).filter(state=StoreState.ACTIVE.value):
+            stores.leave_with_node(store, origin=origin)
+    return locked
+
+
+def cancel_drain(node: Node, *, origin: Origin) -> Node:
+    """Reactivate a draining or removed node. Shards that have already moved return through rebalancing.
+
+    Stores that were removed before the drain stay removed.
+    """
+    with transaction.atomic():
+        locked = _locked(node)
+        if locked.state == NodeState.ACTIVE:
+            return locked
+        _set_state(locked, NodeState.ACTIVE, "node.keep", origin)
+        for store in _stores_of(locked).filter(left_with_node=True):
+            stores.stay_with_node(store, origin=origin)
+    return locked
+
+
+def remove(node: Node, *, origin: Origin) -> Node:
+    """Mark a node as removed so that it cannot start again. Raises `NodeNotEmpty` if its stores may hold shards."""
+    with transaction.atomic():
+        locked = _locked(node)
+        if locked.state == NodeState.REMOVED:
+            return locked
+        full = [store for store in _stores_of(locked) if store.state != StoreState.REMOVED]
+        if full:
+            raise NodeNotEmpty(_name(locked), _left_on(full), _advice(locked))
+        _set_state(locked, NodeState.REMOVED, "node.remove", origin)
+    return locked
+
+
+def _locked(node: Node) -> Node:
+    rows = Node.objects.select_for_update(of=("self",)).select_related("region", "cell")
+    locked = rows.filter(pk=node.pk).first()
+    if locked is None:
+        raise NoSuchResource("node", node.node_id)
+    return locked
+
+
+def _stores_of(node: Node) -> QuerySet[Store]:
+    return Store.objects.select_related("region", "node").filter(node=node).order_by("number")
+
+
+def _set_state(node: Node, state: NodeState, action: str, origin: Origin) -> None:
+    before = audit.snapshot(node, "state")
+    node.state = state.value
+    node.save(update_fields=["state"])
+    audit.record(origin, action, node.node_id, before=before, after=audit.snapshot(node, "state"))
+
+
+def _name(node: Node) -> str:
+    return node.hostname or node.node_id
+
+
+def _left_on(full: list[Store]) -> str:
+    held = shard_counts.counted_now([store.number for store in full], region=full[0].region.name)
+    numbers = ", ".join(str(store.number) for store in full)
+    where = f"store {numbers}" if len(full) == 1 else f"stores {numbers}"
+    if held is None:
+        return f"what is on its {where}"
+    return f"{held.shards:,} shards ({in_units(held.bytes)}) on {where}"
+
+
+def _advice(node: Node) -> str:
+    if node.state == NodeState.ACTIVE:
+        return f"Drain it first: anvil admin nodes drain --node {node.node_id}"
+    return (
+        "It is draining: wait until it is empty (anvil admin nodes show has the progress). If it makes no progress, "
+        "anvil cluster status says why."
+    )

@@ -1,0 +1,121 @@
+"""Counts the shards and bytes on each store in this region, in the background or on demand.
+
+The last background count is stored in a lease row that is never acquired.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Mapping
+from dataclasses import astuple, dataclass, field, replace
+from datetime import UTC, datetime
+from typing import Any, Final
+
+from django.db import DatabaseError, InterfaceError
+
+from control.deployment import installed
+from dataplane.metadata.models import LeaseRow
+from dataplane.metadata.redundancy import shard_counts
+from dataplane.metadata.redundancy.shard_counts import NOTHING_SHORT, Amount, Shortage
+
+NAME = "held-shards"
+EVERY_SECONDS = 15.0
+WHOLE_EVERY_SECONDS = 60.0
+"""The interval between counts while no store is lost."""
+REST_FACTOR = 100.0
+"""The minimum pause after a count, as a multiple of its duration. This limits counting to 1% of database time."""
+LOSS_REST_FACTOR = 10.0
+"""The pause factor while stores are lost, when the number of degraded objects is needed sooner."""
+CHEAP_SECONDS = 0.02
+"""The duration below which an unchanged count is not stored.
+
+Each node then counts for itself, which avoids writes to an idle database.
+"""
+
+_confirmed: Final[dict[float, float]] = {}
+"""The time at which this process last confirmed the stored count, keyed by that count's timestamp."""
+
+
+@dataclass(frozen=True, slots=True)
+class Count:
+    at: float
+    """The time of the count, in Unix seconds."""
+    took_seconds: float
+    stores: Mapping[int, Amount] = field(default_factory=dict)
+    parity: Mapping[int, Mapping[int, int]] = field(default_factory=dict)
+    """The shard counts of each store, grouped by the number of shards that their objects can lose."""
+    lost: frozenset[int] = frozenset()
+    """The numbers of the stores that were unreachable."""
+    short: Shortage = NOTHING_SHORT
+    """The counts of objects degraded by the unreachable stores."""
+
+    def on(self, numbers: Collection[int]) -> Amount:
+        return sum((self.stores.get(number, Amount()) for number in numbers), Amount())
+
+    @property
+    def all(self) -> Amount:
+        return sum(self.stores.values(), Amount())
+
+
+def look(lost: frozenset[int] = frozenset()) -> Count:
+    """Recount the shards if a count is due, and return the latest count.
+
+    Each node's background process calls this every `EVERY_SECONDS`, and they share the result. `lost` holds the numbers
+    of the unreachable stores.
+    """
+    before, now = last(), datetime.now(UTC)
+    if before is not None:
+        is_whole = not (lost or before.lost)
+        least, factor = (WHOLE_EVERY_SECONDS, REST_FACTOR) if is_whole else (EVERY_SECONDS, LOSS_REST_FACTOR)
+        rest_seconds = max(least - EVERY_SECONDS / 2, factor * before.took_seconds)
+        if 0 <= now.timestamp() - _confirmed.get(before.at, before.at) < rest_seconds:
+            return before
+    began = time.monotonic()
+    held = shard_counts.held(lost)
+    cursor = {
+        "at": now.timestamp(),
+        "took_seconds": time.monotonic() - began,
+        "stores": {str(number): [amount.shards, amount.bytes] for number, amount in held.stores.items()},
+        "parity": {str(number): list(shards.items()) for number, shards in held.parity.items()},
+        "lost": sorted(lost),
+        "short": astuple(held.short),
+    }
+    count = _read(cursor)
+    _confirmed.clear()
+    if before is not None and count.took_seconds < CHEAP_SECONDS and _is_same(before, count):
+        _confirmed[before.at] = count.at
+        return before
+    LeaseRow.objects.update_or_create(name=NAME, defaults={"holder": "", "token": 0, "expires": now, "cursor": cursor})
+    return count
+
+
+def _is_same(before: Count, count: Count) -> bool:
+    return before == replace(count, at=before.at, took_seconds=before.took_seconds)
+
+
+def last() -> Count | None:
+    """Return the last stored count, or None if there is none."""
+    row = LeaseRow.objects.filter(name=NAME).first()
+    return None if row is None or row.cursor is None else _read(row.cursor)
+
+
+def _read(found: dict[str, Any]) -> Count:
+    return Count(
+        found["at"],
+        found["took_seconds"],
+        {int(number): Amount(*amount) for number, amount in found["stores"].items()},
+        # A node of an earlier version counts without these.
+        {int(number): dict(shards) for number, shards in found.get("parity", {}).items()},
+        frozenset(found.get("lost", ())),
+        Shortage(*found.get("short", ())),
+    )
+
+
+def counted_now(numbers: Collection[int], *, region: str) -> Amount | None:
+    """Count the data on the given stores now. Return None for another region or if the database is unavailable."""
+    if region != installed().regional.region:
+        return None
+    try:
+        return Count(0.0, 0.0, shard_counts.held().stores).on(numbers)
+    except (DatabaseError, InterfaceError):
+        return None

@@ -1,0 +1,1 @@
+"""The immutable value types that the engine, the gateway and the control plane exchange."""

@@ -1,0 +1,116 @@
+"""The preconditions beyond S3's that the native API can place on a write or delete."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from dataplane.contracts.values import WriteConditions
+from dataplane.errors import Conflict
+
+
+@dataclass(frozen=True, slots=True)
+class PutToken:
+    """A client-chosen idempotency token, which makes a repeated put take effect only once."""
+
+    token: str
+    request: bytes
+    """A digest of the request parameters sent with the token."""
+
+
+@dataclass(frozen=True, slots=True)
+class Fence:
+    """A fencing token, which allows a write only while the writer holds the named lease in the bucket."""
+
+    lease: str
+    token: int
+
+
+@dataclass(frozen=True, slots=True)
+class FormerPut:
+    """The recorded result of an earlier put with the same idempotency token."""
+
+    version_id: str | None
+    etag: str
+    size: int
+    last_modified: datetime
+    key: str | None = None
+    """The object's key, or None if an older release recorded the put."""
+
+
+class PutBefore(Conflict):
+    """A put with this token has already succeeded. The client receives the recorded result instead of this error."""
+
+    def __init__(self, former: FormerPut) -> None:
+        super().__init__("this put is done already")
+        self.former = former
+
+
+@dataclass(frozen=True, slots=True)
+class Observed:
+    """A version as it appeared in a listing. The ID cannot identify it, because all null versions share one ID."""
+
+    modified: datetime
+    """The modification time, in whole seconds."""
+    etag: str
+    """The ETag, which is empty for a delete marker."""
+
+
+@dataclass(frozen=True, slots=True)
+class ImportedVersion:
+    """A version from another store that keeps its id and time, and is replicated like one that was written here.
+
+    It never replaces or hides a version that the importer has not seen.
+    """
+
+    version_id: str
+    """The version ID in its stored form."""
+    created: datetime
+    current: Observed | None = None
+    """The current version that the import may hide. The import is still placed below any newer version."""
+    replaces: Observed | None = None
+    """The null version that the import must replace. If None, no version with the imported ID may exist."""
+    skips_default_retention: bool = False
+    is_noncurrent: bool = False
+    """Whether it must go below a newer version. Otherwise a deleted object could reappear."""
+
+
+@dataclass(frozen=True, slots=True)
+class Guards(WriteConditions):
+    """Write conditions beyond those of S3, checked in the committing transaction.
+
+    `exists`, `version_id` and `user_metadata` require the object to exist.
+    """
+
+    exists: bool = False
+    version_id: str | None = None
+    """The required version ID, in its stored form."""
+    user_metadata: Mapping[str, str] = field(default_factory=dict)
+    """The metadata entries that the object must have. It may have others."""
+    token: PutToken | None = None
+    fence: Fence | None = None
+    replica_of: str | None = None
+    """The source version's ID if the write creates a replica, which keeps that ID and age. It is not a condition."""
+    is_moved: bool = False
+    """Whether `replica_of` marks an import by an earlier release, which is replicated like a new version."""
+    imported: ImportedVersion | None = None
+
+    def __bool__(self) -> bool:
+        besides = self.token or self.fence or self.replica_of or self.imported
+        return self.needs_object or besides is not None or WriteConditions.__bool__(self)
+
+    @property
+    def needs_object(self) -> bool:
+        return self.exists or self.version_id is not None or bool(self.user_metadata)
+
+
+def original_of(conditions: WriteConditions) -> str | None:
+    """Return the id that a replica or an imported version keeps, or None for an ordinary write."""
+    if not isinstance(conditions, Guards):
+        return None
+    return conditions.replica_of if conditions.imported is None else conditions.imported.version_id
+
+
+def import_of(conditions: WriteConditions) -> ImportedVersion | None:
+    return conditions.imported if isinstance(conditions, Guards) else None

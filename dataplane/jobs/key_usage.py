@@ -1,0 +1,58 @@
+"""Estimates how often the server key has been used, since AES-GCM with random nonces is safe for 2^32 uses per key.
+
+Each object write uses the key once and takes a journal sequence number. The growth of that sequence since the key was
+first seen is therefore a free upper bound on its objects. Upload parts are not counted: at 5 MiB each, a billion of
+them would be 5 PB.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Awaitable, Callable
+from typing import Any, Protocol
+
+from dataplane.tasks.lease_state import HeldLease
+from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
+
+logger = logging.getLogger(__name__)
+
+NAME = "server-key"
+EVERY_SECONDS = 3600.0
+MOST_USES = 1 << 32
+WARN_FROM = MOST_USES // 4
+"""The use count at which warnings begin. At a thousand writes per second, five weeks remain."""
+
+
+class CursorRows(Protocol):
+    async def save_cursor(self, name: str, holder: str, token: int, cursor: Any) -> bool: ...
+
+    async def read_cursor(self, name: str) -> Any: ...
+
+
+class KeyUses:
+    """A job that reports the server key's use count. `changes` returns the latest journal sequence number."""
+
+    def __init__(self, key_id: str, changes: Callable[[], Awaitable[int]], rows: CursorRows) -> None:
+        self._key_id = key_id
+        self._changes = changes
+        self._rows = rows
+
+    def periodic_job(self, keeper: LeaseKeeper) -> PeriodicJob:
+        return keeper.periodic(NAME, self.run, EVERY_SECONDS)
+
+    async def run(self, lease: HeldLease) -> None:
+        changes = await self._changes()
+        first_changes = await self._rows.read_cursor(NAME) or {}
+        if self._key_id not in first_changes:
+            # The first key that is counted may have sealed all that there is.
+            first_changes[self._key_id] = changes if first_changes else 0
+            await self._rows.save_cursor(NAME, lease.holder, lease.token, first_changes)
+        uses = changes - first_changes[self._key_id]
+        metrics.SERVER_KEY_USES.set(uses)
+        if uses >= WARN_FROM:
+            logger.warning(
+                "Server key is close to its usage limit: rotate it (docs/deploy/configure.md, Encryption key)",
+                extra={"key_id": self._key_id, "uses": uses, "bound": MOST_USES},
+            )

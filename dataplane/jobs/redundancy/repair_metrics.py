@@ -1,0 +1,31 @@
+"""Publishes the number of shards awaiting repair as metrics."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Protocol
+
+from dataplane.contracts.values import RepairReason
+from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
+from dataplane.telemetry import metrics
+
+EVERY_SECONDS = 15.0
+
+
+class WaitingShards(Protocol):
+    """The counts of shards awaiting repair, implemented by `dataplane.metadata.redundancy.repair_rows`."""
+
+    async def waiting_shards(self) -> Mapping[RepairReason, int]: ...
+
+
+class MeasureRepairs:
+    def __init__(self, rows: WaitingShards) -> None:
+        self._rows = rows
+
+    def periodic_job(self) -> PeriodicJob:
+        return PeriodicJob("measure-repairs", self.run, EVERY_SECONDS, UNCHANGED_REST_SECONDS)
+
+    async def run(self) -> None:
+        waiting = await self._rows.waiting_shards()
+        for reason in RepairReason:
+            metrics.REPAIR_WAITING_SHARDS.labels(reason.value).set(waiting.get(reason, 0))

@@ -1,1 +1,0 @@
-"""Leases, which give a process a responsibility for a limited time, independent of the kind of work."""

@@ -1,0 +1,155 @@
+"""Counts the shards on each store and those awaiting repair, from the database, over Django's connection.
+
+`HELD` scans the whole blob table, so it should be run infrequently.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+
+from django.db import connections
+
+from dataplane.contracts.values import RepairReason
+from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SEAL_BYTES, SHARD_HEADER_BYTES
+from dataplane.metadata.database.tables import BLOB, TASK, statement
+from dataplane.metadata.tasks.kinds import TaskKind
+
+# As `Stripes.shard_bytes`, to a byte for each segment.
+_SEGMENTS = "ceil(b.size::float8 / b.segment_bytes)"
+_SHARD_BYTES = f"""
+    ({SHARD_HEADER_BYTES} + {FRAME_HEAD_BYTES} * {_SEGMENTS} + ceil((b.size + {SEAL_BYTES} * {_SEGMENTS}) / b.k))
+"""
+
+# One row for each shard; the first of a blob counts for the blob. `spare`: how many more shards it can lose.
+HELD = statement(
+    f"""
+    SELECT store, m, spare, count(*), sum(shard_bytes)::bigint, count(*) FILTER (WHERE shard = 1)
+    FROM (
+        SELECT
+            unnest(b.stores) AS store, generate_subscripts(b.stores, 1) AS shard, b.m, {_SHARD_BYTES} AS shard_bytes,
+            CASE WHEN b.stores && %(lost)s::bigint[]::smallint[] THEN (
+                SELECT count(*) FROM unnest(b.stores) AS one WHERE one <> ALL (%(lost)s::bigint[]::smallint[])
+            ) - b.k END AS spare
+        FROM {BLOB} b WHERE b.refs > 0
+    ) AS shard
+    GROUP BY store, m, spare
+    """
+)
+
+_NAMED_SHARDS = f"""
+    {TASK} t
+    JOIN {BLOB} b ON b.id = (t.payload ->> 'blob_id')::uuid AND b.refs > 0,
+    jsonb_each_text(
+        CASE jsonb_typeof(t.payload -> 'shards') WHEN 'object' THEN t.payload -> 'shards' ELSE '{{}}' END
+    ) AS shard (index, reason)
+    WHERE t.kind = '{TaskKind.REPAIR_BLOB}' AND NOT t.dead
+        AND b.stores[shard.index::int + 1] <> ALL (%(lost)s::bigint[]::smallint[])
+"""
+"""The SQL for the shards named in repair tasks. Shards on lost stores are excluded and counted separately."""
+
+WAITING = statement(
+    f"""
+    SELECT shard.reason, count(*), sum({_SHARD_BYTES})::bigint
+    FROM {_NAMED_SHARDS}
+    GROUP BY 1
+    """
+)
+
+# A blob that also lost a store is degraded already; what it can still lose is less than the count of stores says.
+SHORT_BY_REPAIRS = statement(
+    f"""
+    SELECT
+        count(*) FILTER (WHERE NOT on_lost),
+        count(*) FILTER (WHERE spare <= 0 AND (before > 0 OR NOT on_lost)),
+        count(*) FILTER (WHERE spare < 0 AND (before >= 0 OR NOT on_lost))
+    FROM (
+        SELECT blob.on_lost, blob.before, blob.before - blob.named AS spare
+        FROM (
+            SELECT
+                b.id, b.stores && %(lost)s::bigint[]::smallint[] AS on_lost, count(*) AS named,
+                (SELECT count(*) FROM unnest(b.stores) AS one WHERE one <> ALL (%(lost)s::bigint[]::smallint[])) - b.k
+                    AS before
+            FROM {_NAMED_SHARDS} AND shard.reason <> '{RepairReason.MOVED}'
+            GROUP BY b.id
+        ) AS blob
+    ) AS short
+    """
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Amount:
+    shards: int = 0
+    bytes: int = 0
+    """The approximate total size of the shard files."""
+
+    def __add__(self, other: Amount) -> Amount:
+        return Amount(self.shards + other.shards, self.bytes + other.bytes)
+
+
+@dataclass(frozen=True, slots=True)
+class Shortage:
+    """The numbers of blobs with missing shards, by severity. Each count is a subset of the previous one."""
+
+    degraded: int = 0
+    """The number of blobs that lack at least one shard."""
+    no_redundancy: int = 0
+    """The number of blobs that cannot tolerate the loss of another shard."""
+    unreadable: int = 0
+
+    def __add__(self, other: Shortage) -> Shortage:
+        return Shortage(
+            self.degraded + other.degraded,
+            self.no_redundancy + other.no_redundancy,
+            self.unreadable + other.unreadable,
+        )
+
+
+NOTHING_SHORT = Shortage()
+
+
+@dataclass(frozen=True, slots=True)
+class Held:
+    stores: Mapping[int, Amount]
+    """The amount held per store number. Stores without shards are omitted."""
+    parity: Mapping[int, Mapping[int, int]]
+    """The shard counts of each store, grouped by the number of parity shards of their blobs."""
+    short: Shortage
+    """The blobs that lack shards because of lost stores."""
+
+
+def held(lost: Collection[int] = (), alias: str = "regional") -> Held:
+    """Return each store's holdings and the shortage that the `lost` stores cause. Raises `django.db.Error`."""
+    stores: dict[int, Amount] = {}
+    parity: dict[int, dict[int, int]] = {}
+    short = NOTHING_SHORT
+    with connections[alias].cursor() as cursor:
+        cursor.execute(HELD.decode(), {"lost": sorted(lost)})
+        for store, m, spare, shards, size, blobs in cursor.fetchall():
+            stores[store] = stores.get(store, Amount()) + Amount(int(shards), int(size))
+            of_store = parity.setdefault(store, {})
+            of_store[m] = of_store.get(m, 0) + shards
+            if spare is not None:
+                short += Shortage(blobs, blobs * (spare <= 0), blobs * (spare < 0))
+    return Held(stores, parity, short)
+
+
+def waiting(lost: Collection[int] = (), alias: str = "regional") -> Mapping[RepairReason, Amount]:
+    """Return the shards awaiting repair by reason, excluding those on `lost` stores. Raises `django.db.Error`."""
+    with connections[alias].cursor() as cursor:
+        cursor.execute(WAITING.decode(), {"lost": sorted(lost)})
+        known = set(RepairReason)
+        return {
+            RepairReason(reason): Amount(int(count), int(size))
+            for reason, count, size in cursor.fetchall()
+            if reason in known
+        }
+
+
+def short_by_repairs(lost: Collection[int] = (), alias: str = "regional") -> Shortage:
+    """Return the shortage that queued repairs add to that of the `lost` stores. Raises `django.db.Error`."""
+    with connections[alias].cursor() as cursor:
+        cursor.execute(SHORT_BY_REPAIRS.decode(), {"lost": sorted(lost)})
+        [row] = cursor.fetchall()
+    return Shortage(*map(int, row))

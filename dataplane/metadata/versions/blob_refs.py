@@ -1,0 +1,201 @@
+"""Maintains the reference counts of blobs and schedules the deletion of unreferenced ones.
+
+Each row of object_version, version_part or upload_part that names a blob is one reference. The transaction that deletes
+such a row also releases the reference. If the count reaches zero, it enqueues a DeleteObject task, and the blob is
+never referenced again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from uuid import UUID
+
+from dataplane.contracts.values import BlobRecord
+from dataplane.errors import OperationAborted
+from dataplane.metadata.database.arrays import ByteaArray, Int8Array, PgArray, TextArray, UuidArray
+from dataplane.metadata.database.pool import Connection, MetadataPool
+from dataplane.metadata.database.tables import BLOB, TASK, UPLOAD_PART, VERSION_PART, columns, statement
+from dataplane.metadata.models import BlobRow
+from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.metadata.tasks.task_enqueue import NewTask, enqueue
+from dataplane.metadata.versions.rows import BLOB_FIELDS, read_blob
+
+BLOB_TYPES = {
+    "id": "uuid",
+    "size": "bigint",
+    "k": "bigint",
+    "m": "bigint",
+    "segment_bytes": "bigint",
+    "stores": "smallint[]",
+    "encryption_key_id": "text",
+    "wrapped_key": "bytea",
+    "content_hash": "bytea",
+    "wanted_profile": "text",
+}
+
+
+_TIMES = "coalesce(((SELECT times FROM repeated) ->> b.id::text)::bigint, 1)"
+"""The SQL for the number of occurrences of blob `b`.
+
+It uses the JSON map `repeated`, because a join would make the query plan unpredictable.
+"""
+
+
+def _occurrences(references: str) -> str:
+    return f"""
+        released AS (SELECT blob_id AS id, count(*) AS times FROM {references} GROUP BY 1)
+        , repeated AS (SELECT jsonb_object_agg(id, times) AS times FROM released WHERE times > 1)
+        """
+
+
+def give_back(references: str) -> str:
+    """Return CTEs that release one blob reference for each row of the relation `references`, by its `blob_id`."""
+    return f"""
+        , {_occurrences(references)}
+        , counted AS (
+            UPDATE {BLOB} b SET refs = refs - {_TIMES}
+            WHERE b.id = ANY (ARRAY(SELECT id FROM released))
+            RETURNING b.id, b.refs
+        )
+        , task AS (
+            INSERT INTO {TASK} (kind, payload, key)
+            SELECT '{TaskKind.DELETE_OBJECT}', jsonb_build_object('blob_id', id), id::text FROM counted WHERE refs = 0
+            ON CONFLICT DO NOTHING
+        )
+        """
+
+
+def new_blobs(condition: str = "true") -> str:
+    """Return an INSERT of the blobs from `blob_parameters` that satisfy `condition`, which refers to them as `b`."""
+    sent = {name: "text" if kind.endswith("[]") else kind for name, kind in BLOB_TYPES.items()}
+    unnested = ", ".join(f"unnest(%(new_blob_{name})s::{kind}[]) AS {name}" for name, kind in sent.items())
+    selected = ", ".join(f"b.{name}::{kind}" for name, kind in BLOB_TYPES.items())
+    return f"""
+        INSERT INTO {BLOB} ({columns(BlobRow, *BLOB_TYPES)})
+        SELECT {selected} FROM (SELECT {unnested}) b WHERE {condition}
+        """
+
+
+def blob_parameters(blobs: Sequence[BlobRecord]) -> dict[str, PgArray]:
+    seals = [blob.encryption for blob in blobs]
+    return {
+        "new_blob_id": UuidArray([blob.id for blob in blobs]),
+        "new_blob_size": Int8Array([blob.size for blob in blobs]),
+        "new_blob_k": Int8Array([blob.profile.k for blob in blobs]),
+        "new_blob_m": Int8Array([blob.profile.m for blob in blobs]),
+        "new_blob_segment_bytes": Int8Array([blob.segment_bytes for blob in blobs]),
+        "new_blob_stores": TextArray(["{" + ",".join(map(str, blob.stores)) + "}" for blob in blobs]),
+        "new_blob_encryption_key_id": TextArray([seal.key_id if seal else None for seal in seals]),
+        "new_blob_wrapped_key": ByteaArray([seal.wrapped_key if seal else None for seal in seals]),
+        "new_blob_content_hash": ByteaArray([blob.content_hash or None for blob in blobs]),
+        "new_blob_wanted_profile": TextArray(
+            [str(blob.wanted_profile) if blob.wanted_profile else None for blob in blobs]
+        ),
+    }
+
+
+ADD_BLOBS = statement(new_blobs())
+
+SHARE_BLOBS = statement(
+    f"""
+    WITH {_occurrences("unnest(%(blob_ids)s::uuid[]) AS shared (blob_id)")}
+    UPDATE {BLOB} b SET refs = refs + {_TIMES}
+    WHERE b.id = ANY (%(blob_ids)s::uuid[]) AND b.refs > 0
+    RETURNING b.id
+    """
+)
+
+# Copies that take and give the same blobs, each the other way round, would wait for each other.
+HOLD_BLOBS = statement(
+    f"""
+    SELECT FROM {BLOB}
+    WHERE id = ANY (%(blob_ids)s::uuid[] || ARRAY(
+        SELECT blob_id FROM {VERSION_PART} WHERE version_row_id = ANY (%(version_row_ids)s::bigint[])
+    ))
+    ORDER BY id
+    FOR NO KEY UPDATE
+    """
+)
+
+RELEASE_BLOBS = statement(
+    f"""
+    WITH given AS (SELECT unnest(%(blob_ids)s::uuid[]) AS blob_id)
+    {give_back("given")}
+    SELECT count(*) FROM released
+    """
+)
+
+RELEASE_VERSION_PARTS = statement(
+    f"""
+    WITH gone AS (
+        DELETE FROM {VERSION_PART} WHERE version_row_id = ANY (%(version_row_ids)s::bigint[]) RETURNING blob_id
+    )
+    {give_back("gone")}
+    SELECT count(*) FROM released
+    """
+)
+
+RELEASE_UPLOAD_PARTS = statement(
+    f"""
+    WITH gone AS (
+        DELETE FROM {UPLOAD_PART} WHERE upload_row_id = %(upload_row_id)s::bigint RETURNING number, blob_id
+    )
+    , unused AS (SELECT blob_id FROM gone WHERE number <> ALL (%(kept_numbers)s::bigint[]::smallint[]))
+    {give_back("unused")}
+    SELECT count(*) FROM released
+    """
+)
+
+
+# Who claims or postpones the same at this moment is passed over: a claim is too late to stop, and once is enough.
+POSTPONE_REMOVAL = statement(
+    f"""
+    UPDATE {TASK} SET due = now() WHERE id = ANY (ARRAY(
+        SELECT id FROM {TASK}
+        WHERE kind = '{TaskKind.DELETE_OBJECT}' AND key = ANY (%(keys)s::text[] || ARRAY(
+            SELECT id::text FROM {BLOB} WHERE coded_as IS NOT NULL AND coded_as = ANY (%(shards_ids)s::uuid[])
+        ))
+            AND NOT dead AND holder IS NULL AND due < now()
+        FOR UPDATE SKIP LOCKED
+    ))
+    """
+)
+
+RELEASED_BLOB = statement(
+    f"SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs = 0"
+)
+
+FORGET_BLOB = statement(f"DELETE FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs = 0")
+
+
+async def share_blobs(connection: Connection, blob_ids: Sequence[UUID]) -> None:
+    """Add one reference for each id. Raises OperationAborted if a blob was deleted concurrently."""
+    cursor = await connection.execute(SHARE_BLOBS, {"blob_ids": UuidArray(blob_ids)})
+    if cursor.rowcount < len(set(blob_ids)):
+        raise OperationAborted("the source of the copy: it was deleted meanwhile")
+
+
+async def owe_shards(connection: Connection, blob: BlobRecord, shards: Sequence[int]) -> None:
+    """Enqueue a repair task for the shards that were not durable when the write was acknowledged."""
+    if shards:
+        blob_id = str(blob.id)
+        payload = {"blob_id": blob_id, "shards": {str(index): "owed" for index in shards}}
+        spares = max(0, blob.profile.m - len(shards))
+        await enqueue(connection, [NewTask(TaskKind.REPAIR_BLOB.value, payload, key=blob_id, priority=spares)])
+
+
+async def postpone_removal(pool: MetadataPool, shards_ids: Collection[UUID]) -> None:
+    """Restart the deletion grace period of the shards with these ids, because they are still being read."""
+    keys = TextArray([str(shards_id) for shards_id in shards_ids])
+    await pool.execute(POSTPONE_REMOVAL, {"keys": keys, "shards_ids": UuidArray(list(shards_ids))})
+
+
+async def released_blob(pool: MetadataPool, blob_id: UUID) -> BlobRecord | None:
+    """Return an unreferenced blob, or None if it is still referenced or its row is gone."""
+    rows = await pool.read(RELEASED_BLOB, {"blob_id": blob_id})
+    return read_blob(rows[0]) if rows else None
+
+
+async def forget_blob(pool: MetadataPool, blob_id: UUID) -> None:
+    """Delete the row of an unreferenced blob. This is idempotent."""
+    await pool.execute(FORGET_BLOB, {"blob_id": blob_id})

@@ -1,0 +1,58 @@
+"""Helpers for updating a version in place, which find its row and build an update that also writes the journal."""
+
+from __future__ import annotations
+
+from dataplane.contracts.values import ObjectVersion, Versioning
+from dataplane.errors import InvalidArgument, MarkerNotAllowed, NoSuchKey, NoSuchVersion, OperationAborted
+from dataplane.metadata.database.tables import JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, Statement, statement
+from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
+from dataplane.metadata.versions.key_lock import HeldKey, HeldRow
+
+REPLICATED_CHANGES = frozenset((JournalKind.TAGS, JournalKind.NO_TAGS, JournalKind.LOCK, JournalKind.ACL))
+"""The kinds of in-place changes that are propagated to replicas."""
+PENDING_AGAIN = f"""
+    replication = CASE replication WHEN '{ReplicationStatus.COMPLETED}' THEN '{ReplicationStatus.PENDING}'
+        ELSE replication END
+"""
+
+
+def change_row(assignments: str, kind: JournalKind) -> Statement:
+    """Return the statement that changes the locked row `row_id`. A replicated version becomes pending again."""
+    if kind in REPLICATED_CHANGES:
+        assignments = f"{assignments}, {PENDING_AGAIN}"
+    return statement(
+        f"""
+        WITH changed AS (
+            UPDATE {OBJECT_VERSION} SET {assignments}, change = nextval('{JOURNAL_SEQUENCE}')
+            WHERE id = %(row_id)s::bigint
+            RETURNING bucket_id, key, version_id, size, etag, change
+        )
+        INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag)
+        SELECT change, bucket_id, size, 0, 0, {kind:d}, key, version_id, etag FROM changed
+        """
+    )
+
+
+def require_object(held: HeldKey, version_id: str | None) -> HeldRow:
+    """Return the row of the given version, or of the current one if `version_id` is None.
+
+    Raises NoSuchKey, NoSuchVersion, MarkerNotAllowed or InvalidArgument.
+    """
+    row = held.current if version_id is None else held.version(version_id)
+    if row is None:
+        if version_id and held.versioning is Versioning.UNVERSIONED:
+            raise InvalidArgument("versionId", version_id, "Invalid version id specified")
+        raise NoSuchKey(held.key) if version_id is None else NoSuchVersion(held.key, version_id)
+    if row.delete_marker:
+        if version_id is None:
+            raise NoSuchKey(held.key, delete_marker_version_id=row.version_id)
+        raise MarkerNotAllowed(held.key, row.version_id, row.created.timestamp())
+    return row
+
+
+def require_same(held: HeldKey, version: ObjectVersion) -> HeldRow:
+    """Return the row of a version that was looked up earlier. Raises OperationAborted if it is gone or replaced."""
+    row = held.version(version.version_id)
+    if row is None or row.created != version.last_modified:
+        raise OperationAborted(f"the key {version.key!r}")
+    return row

@@ -1,0 +1,156 @@
+"""Authenticates callers of the native API by access token or credential, and loads their current grants.
+
+The accepted metadata is:
+
+    authorization: Bearer TOKEN                      a token from anvil.v1.AuthService, scoped and valid for an hour
+    authorization: Bearer CLIENT_ID:CLIENT_SECRET    a credential, for programs that use one static key
+    x-amz-security-token: TOKEN                      also required if STS issued the credential
+"""
+
+from __future__ import annotations
+
+import hmac
+import secrets
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Final, NamedTuple
+
+from dataplane.access.decide import decide_relation
+from dataplane.access.policy.patterns import Doubt, Values
+from dataplane.access.token_scopes import confined
+from dataplane.access.tokens import cut_to_grants, verify_token
+from dataplane.contracts.values import Credential, Principal
+from dataplane.errors import AccessDenied, ExpiredToken, InvalidCredential, InvalidToken
+from dataplane.native import client_metadata as client
+from dataplane.native.authorizer import Caller
+from dataplane.native.interceptors.request_id import request_id
+from dataplane.ports import Directory
+from dataplane.runtime.clock import Clock
+
+MAX_CREDENTIAL_CHARACTERS = 256
+"""The maximum accepted length of a client id or secret. All issued ones are shorter."""
+_SCHEME = "bearer "
+_SESSION_TOKEN: Final = "x-amz-security-token"  # noqa: S105
+
+_OF_PROXIES: Final = ("x-forwarded-for", "x-forwarded-proto", "forwarded")
+_SAID: Final = "what callers say of themselves"
+
+
+class _Said(NamedTuple):
+    """The unverified credentials and origin from a call's metadata."""
+
+    bearer: str
+    """The bearer token or credential, or an empty string if there is none."""
+    session_token: str
+    address: str
+    scheme: str
+    headers: Mapping[bytes, bytes]
+
+
+def _unknown_values(_caller: Caller) -> Values:
+    return lambda _key: Doubt.UNKNOWN
+
+
+class Callers:
+    def __init__(
+        self,
+        directory: Directory,
+        jwt_secret: str,
+        clock: Clock,
+        condition_values: Callable[[Caller], Values] = _unknown_values,
+    ) -> None:
+        """Create the authenticator.
+
+        Without `condition_values`, a conditional Deny always applies and a conditional Allow never does.
+        """
+        self._condition_values = condition_values
+        self._directory = directory
+        self._jwt_secret = jwt_secret
+        self._clock = clock
+
+    async def caller(self, context: Any) -> Caller:
+        """Authenticate a call and return its principal and origin. Raises the same errors as `principal`."""
+        said = _said_in(context)
+        return Caller(await self._principal(said), said.address, said.scheme, said.headers, request_id.get())
+
+    async def principal(self, context: Any) -> Principal:
+        """Authenticate a call and return its principal.
+
+        Raises `InvalidToken`, `InvalidCredential` or `ExpiredToken`.
+        """
+        return await self._principal(_said_in(context))
+
+    async def require_relations(self, context: Any, rights: Iterable[tuple[str, str]]) -> Principal:
+        """Return the caller if it has all `rights`, each an action of the family `relation:` and an object type.
+
+        Raises `AccessDenied`, and what `principal` raises.
+        """
+        caller = await self.caller(context)
+        principal, values = caller.principal, self._condition_values(caller)
+        for action, object_type in rights:
+            decision = decide_relation(principal, action, object_type, values)
+            if decision.reason.is_denial:
+                raise AccessDenied(f"{principal.actor} is denied {action} because {decision.reason.value}.")
+            if not decision.allowed:
+                raise AccessDenied(f"{principal.actor} has no grant for {action} on {object_type!r}.")
+        return principal
+
+    async def _principal(self, said: _Said) -> Principal:
+        bearer = said.bearer
+        if not bearer:
+            raise InvalidToken("there is none; send the metadata `authorization: Bearer TOKEN`")
+        if ":" in bearer:
+            client_id, client_secret = bearer.split(":", 1)
+            return (await self.credential(client_id, client_secret, said.session_token)).principal
+        token = verify_token(self._jwt_secret, bearer, now=self._clock.now())
+        if not token.access_key:
+            raise InvalidToken("it is of an older version; get a new one")
+        credential = await self._directory.credential(token.access_key)
+        if credential is None or credential.principal.app_id != token.app_id:
+            raise InvalidToken("the credential that it was made with is gone or disabled")
+        return confined(credential.principal, cut_to_grants(token.scopes, credential.principal.grants))
+
+    async def credential(self, client_id: str, client_secret: str, session_token: str = "") -> Credential:
+        """Verify a client id and secret and return the credential.
+
+        Raises `InvalidCredential`, and for temporary credentials also `InvalidToken` or `ExpiredToken`.
+        """
+        if max(len(client_id), len(client_secret)) > MAX_CREDENTIAL_CHARACTERS:
+            raise InvalidCredential(client_id[:MAX_CREDENTIAL_CHARACTERS])
+        if session_token:
+            credential = await self._directory.session(client_id, session_token)
+        else:
+            credential = await self._directory.credential(client_id)
+        # An unknown id is compared too, with something that cannot be sent: the time taken tells nothing.
+        expected = secrets.token_hex() if credential is None else credential.secret_key
+        if not hmac.compare_digest(expected.encode(), client_secret.encode()) or credential is None:
+            raise InvalidCredential(client_id)
+        session = credential.principal.session
+        if session is not None and self._clock.now().timestamp() >= session.expires_epoch_seconds:
+            raise ExpiredToken
+        return credential
+
+
+def _said_in(context: Any) -> _Said:
+    """Parse a call's metadata. Anvil's own server caches the result for later calls with identical metadata."""
+    kept: dict[str, Any] = getattr(context, "kept", {})
+    if _SAID not in kept:
+        kept[_SAID] = _read(context.invocation_metadata() or ())
+    said: _Said = kept[_SAID]
+    return said
+
+
+def _read(metadata: Iterable[tuple[str, str | bytes]]) -> _Said:
+    bearer = session_token = ""
+    said: dict[str, str] = {}
+    for name, value in metadata:
+        if not isinstance(value, str):
+            continue
+        said[name] = value
+        if name == "authorization" and not bearer and value[: len(_SCHEME)].lower() == _SCHEME:
+            bearer = value[len(_SCHEME) :].strip()
+        elif name == _SESSION_TOKEN and not session_token:
+            session_token = value.strip()
+    headers = {name.encode(): said[name].encode() for name in _OF_PROXIES if name in said}
+    if client.AGENT in said:
+        headers[b"user-agent"] = said[client.AGENT].encode()
+    return _Said(bearer, session_token, said.get(client.ADDRESS, ""), said.get(client.SCHEME, "http"), headers)

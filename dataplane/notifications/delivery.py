@@ -1,0 +1,108 @@
+"""Delivers a message to a webhook, retrying for about a day.
+
+Any 2xx response acknowledges the message, and redirects are not followed. A message can arrive twice if a response is
+lost, and retries can reorder messages.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Protocol
+from urllib.parse import urlsplit
+
+from dataplane.metadata.tasks.kinds import TaskKind as Kind
+from dataplane.net.http_client import CallPool, HttpCall, Unreached
+from dataplane.notifications.messages import SIGNATURE_HEADER, message_body, signature
+from dataplane.runtime.backoff import Backoff
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
+from dataplane.tasks.registry import FailedWithPriority, Payload, TaskKind
+from dataplane.tasks.rules import RetryPolicy
+from dataplane.telemetry import metrics
+
+CONCURRENCY = 16
+TIMEOUT_SECONDS = 10.0
+RETRY = RetryPolicy(Backoff(first_seconds=1.0, factor=3.0, max_seconds=3600.0), max_attempts=36)
+"""The retry policy. The delay grows to one hour, and all attempts together take a little over a day."""
+
+REST_FACTOR = 10.0
+"""The pause after a failed delivery, as a multiple of the time the failure took.
+
+It prevents a hanging webhook from starving the others.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Webhook:
+    url: str = field(repr=False)
+    secret: str = field(repr=False)
+
+    @property
+    def host(self) -> str:
+        """The host for log messages. The rest of the URL may contain the receiver's secrets."""
+        return urlsplit(self.url).netloc
+
+
+class Webhooks(Protocol):
+    async def webhook(self, webhook_id: int) -> Webhook | None:
+        """Return the webhook, or None if it is deleted or disabled. Raise `Postponed` if it is paused."""
+        ...
+
+
+class NotDeliveredError(FailedWithPriority):
+    """A delivery failed. Its retries have lower priority than messages that have not been attempted."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__(reason, priority=1)
+
+
+class NotifyWebhook:
+    def __init__(
+        self,
+        webhooks: Webhooks,
+        *,
+        timeout_seconds: float = TIMEOUT_SECONDS,
+        clock: Clock = SYSTEM_CLOCK,
+    ) -> None:
+        self._webhooks = webhooks
+        self._timeout_seconds = timeout_seconds
+        self._clock = clock
+        # More than run at once: looking up a name can outlast the timeout, and must not keep others waiting.
+        self._calls = CallPool(4 * CONCURRENCY, "webhook")
+        self._resting: dict[int, float] = {}
+
+    def close(self) -> None:
+        self._calls.close()
+
+    def task_kind(self) -> TaskKind:
+        return TaskKind(Kind.NOTIFY_WEBHOOK, self.run, retry=RETRY, concurrency=CONCURRENCY)
+
+    async def run(self, payload: Payload) -> None:
+        """Deliver the payload {"webhook": <id>, "message": {...}}. Raises `NotDeliveredError` on failure."""
+        webhook_id, message = int(payload["webhook"]), payload["message"]
+        events = len(message.get("Records", ("a test event",)))
+        webhook = await self._webhooks.webhook(webhook_id)
+        if webhook is None:
+            return
+        began = self._clock.monotonic()
+        if began < self._resting.get(webhook_id, began):
+            raise NotDeliveredError("not attempted: the webhook timed out a moment ago")
+        try:
+            await self._send(webhook, message_body(message))
+        except NotDeliveredError:
+            ended = self._clock.monotonic()
+            self._resting = {key: until for key, until in self._resting.items() if until > ended}
+            self._resting[webhook_id] = ended + REST_FACTOR * (ended - began)
+            metrics.NOTIFICATIONS.labels("failed").inc(events)
+            raise
+        self._resting.pop(webhook_id, None)
+        metrics.NOTIFICATIONS.labels("delivered").inc(events)
+
+    async def _send(self, webhook: Webhook, body: bytes) -> None:
+        signed = signature(webhook.secret, body, int(self._clock.now().timestamp()))
+        request = HttpCall(webhook.url, body, {SIGNATURE_HEADER: signed}, timeout_seconds=self._timeout_seconds)
+        try:
+            status = (await request.send(self._calls)).status
+        except Unreached as error:
+            raise NotDeliveredError(str(error)) from error
+        if not 200 <= status < 300:
+            raise NotDeliveredError(f"{webhook.host} answered {status}; only 2xx acknowledges a message")

@@ -1,0 +1,122 @@
+"""Turns new journal events into notification messages for the subscribed webhooks.
+
+Messages are queued as tasks in the transaction that advances the journal cursor, so no event is missed or queued twice.
+`delivery.py` delivers them.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Protocol
+
+from dataplane.contracts.values import BucketRecord
+from dataplane.metadata.tasks.kinds import JournalEvent, TaskKind
+from dataplane.metadata.tasks.task_enqueue import NewTask
+from dataplane.notifications.document import read_subscriptions
+from dataplane.notifications.messages import EVENT_OF, event_record
+from dataplane.notifications.rows import NotificationRows
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
+from dataplane.tasks.journal_tasks import JournalTasks
+from dataplane.tasks.lease_state import HeldLease
+from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
+
+logger = logging.getLogger(__name__)
+
+NAME = "notifications"
+RECORDS_OF_A_MESSAGE = 100
+UNSENT_LIMIT = 100_000
+"""The maximum number of queued or failed messages per webhook, which is over a day's worth at one per second.
+
+Further events are dropped, so that an unreachable webhook cannot fill the database.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class SubscribedBucket:
+    bucket: BucketRecord
+    document: str
+    webhooks: Mapping[str, int]
+    """The IDs of the tenant's enabled webhooks, by name."""
+
+
+class Subscriptions(Protocol):
+    """An uncached source of the notification configurations of the region's buckets."""
+
+    async def bucket_ids(self) -> Sequence[int]:
+        """Return the IDs of all buckets that have a notification configuration."""
+        ...
+
+    async def of(self, bucket_ids: Collection[int]) -> Sequence[SubscribedBucket]: ...
+
+
+class Notifications:
+    def __init__(self, rows: NotificationRows, subscriptions: Subscriptions, *, clock: Clock = SYSTEM_CLOCK) -> None:
+        self._rows = rows
+        self._subscriptions = subscriptions
+        self._reader = JournalTasks(NAME, rows, subscriptions.bucket_ids, self._tasks, clock=clock)
+
+    def periodic_job(self, keeper: LeaseKeeper) -> PeriodicJob:
+        return self._reader.periodic_job(keeper)
+
+    async def run(self, lease: HeldLease) -> None:
+        """Queue notifications for all events recorded before this call."""
+        await self._reader.run(lease)
+
+    async def _tasks(self, events: Sequence[JournalEvent]) -> list[NewTask]:
+        subscribed = await self._subscriptions.of({event.bucket_id for event in events})
+        records = records_by_webhook(events, subscribed)
+        unsent = await self._rows.unsent() if records else {}
+        tasks = []
+        for webhook_id, wanted in records.items():
+            made = messages(webhook_id, wanted)
+            room = max(0, UNSENT_LIMIT - unsent.get(webhook_id, 0))
+            if len(made) > room:
+                lost = len(wanted) - room * RECORDS_OF_A_MESSAGE
+                metrics.NOTIFICATIONS.labels("dropped").inc(lost)
+                logger.error(
+                    "Webhook queue is full; events are dropped",
+                    extra={"webhook": webhook_id, "events": lost},
+                )
+            tasks += made[:room]
+        return tasks
+
+
+def records_by_webhook(
+    events: Iterable[JournalEvent], subscribed: Iterable[SubscribedBucket]
+) -> dict[int, list[dict[str, Any]]]:
+    """Return the event records for each webhook, in order and with each event at most once."""
+    rules = {each.bucket.id: (each, read_subscriptions(each.document)) for each in subscribed}
+    found: dict[int, list[dict[str, Any]]] = {}
+    for event in events:
+        name = EVENT_OF.get(event.kind)
+        if name is None or event.bucket_id not in rules:
+            continue
+        subscribed_bucket, subscriptions = rules[event.bucket_id]
+        told = set()
+        for subscription in subscriptions:
+            webhook_id = subscription.destination.among(subscribed_bucket.webhooks, subscribed_bucket.bucket)
+            if webhook_id in told or webhook_id is None or not subscription.wants(name, event.key, event.created):
+                continue
+            told.add(webhook_id)
+            record = event_record(event, subscribed_bucket.bucket, subscription.id)
+            found.setdefault(webhook_id, []).append(record)
+    return found
+
+
+def messages(webhook_id: int, records: Sequence[dict[str, Any]]) -> list[NewTask]:
+    return [
+        message_task(webhook_id, batch[0]["s3"]["object"]["sequencer"], {"Records": batch})
+        for batch in (
+            records[start : start + RECORDS_OF_A_MESSAGE] for start in range(0, len(records), RECORDS_OF_A_MESSAGE)
+        )
+    ]
+
+
+def message_task(webhook_id: int, name: str, message: Mapping[str, Any]) -> NewTask:
+    """Return the task that delivers a message. `name` must be unique among the webhook's messages."""
+    payload = {"webhook": webhook_id, "message": message}
+    return NewTask(TaskKind.NOTIFY_WEBHOOK, payload, key=f"{webhook_id}/{name}")

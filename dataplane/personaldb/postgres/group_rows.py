@@ -1,0 +1,204 @@
+"""Reads and writes the rows of PersonalDB groups and their entries.
+
+One statement inserts an entry and advances the group's head, and does nothing if the head has moved. A deleted group
+keeps its row, without a bucket, until its entries have been deleted.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+from uuid import UUID
+
+from dataplane.contracts.values import BucketRecord, ObjectVersion
+from dataplane.errors import NoSuchKey
+from dataplane.metadata.database.pool import Connection, MetadataPool
+from dataplane.metadata.database.tables import BUCKET_STATE, PERSONALDB_ENTRY, PERSONALDB_GROUP, statement
+from dataplane.metadata.versions.key_lock import hold_key
+from dataplane.personaldb.postgres.projection_rows import ProjectionRows
+
+PAGE_ENTRIES: Final = 1_000
+PAGE_BYTES: Final = 4 << 20
+_DELETED_AT_ONCE: Final = 1_000
+
+CREATE = statement(
+    f"""
+    WITH held AS MATERIALIZED (
+        SELECT bucket_id FROM {BUCKET_STATE} WHERE bucket_id = %(bucket_id)s::bigint AND NOT deleted FOR KEY SHARE
+    ), made AS (
+        INSERT INTO {PERSONALDB_GROUP} (bucket_id, name, uid, tables, head_index, head_hash, held_bytes)
+        SELECT held.bucket_id, %(name)s::text, %(uid)s::text::uuid, %(tables)s::text::jsonb, 1, %(hash)s::text,
+            coalesce(octet_length(%(payload)s::bytea), 0)
+        FROM held
+        ON CONFLICT (bucket_id, name) DO NOTHING
+        RETURNING id
+    )
+    INSERT INTO {PERSONALDB_ENTRY} (group_id, index, statement, signature, payload)
+    SELECT id, 1, %(statement)s::text, %(signature)s::bytea, %(payload)s::bytea FROM made
+    """
+)
+FIND = statement(
+    f"""
+    SELECT id, uid, head_index, head_hash, tables, snapshot_index FROM {PERSONALDB_GROUP}
+    WHERE bucket_id = %(bucket_id)s::bigint AND name = %(name)s::text
+    """
+)
+ADD = statement(
+    f"""
+    WITH moved AS (
+        UPDATE {PERSONALDB_GROUP}
+        SET head_index = head_index + 1, head_hash = %(hash)s::text,
+            held_bytes = held_bytes + coalesce(octet_length(%(payload)s::bytea), 0),
+            tables = coalesce(%(tables)s::text::jsonb, tables),
+            snapshot_index = CASE WHEN %(is_snapshot)s::bool THEN %(index)s::bigint ELSE snapshot_index END
+        WHERE id = %(group_id)s::bigint AND bucket_id IS NOT NULL
+            AND head_index = %(index)s::bigint - 1 AND head_hash = %(previous)s::text
+        RETURNING id
+    )
+    INSERT INTO {PERSONALDB_ENTRY} (group_id, index, statement, signature, payload)
+    SELECT id, %(index)s::bigint, %(statement)s::text, %(signature)s::bytea, %(payload)s::bytea FROM moved
+    """
+)
+PAGE = statement(
+    f"""
+    SELECT statement, signature, payload FROM (
+        SELECT index, statement, signature, payload,
+            sum(coalesce(octet_length(payload), 0)) OVER (ORDER BY index) AS total
+        FROM (
+            SELECT index, statement, signature, payload FROM {PERSONALDB_ENTRY}
+            WHERE group_id = %(group_id)s::bigint AND index > %(after)s::bigint
+            ORDER BY index LIMIT %(limit)s::bigint
+        ) AS following
+    ) AS summed
+    WHERE total <= %(bytes)s::bigint OR index = %(after)s::bigint + 1
+    ORDER BY index
+    """
+)
+LET_GO = statement(
+    f"""
+    UPDATE {PERSONALDB_GROUP} SET bucket_id = NULL
+    WHERE bucket_id = %(bucket_id)s::bigint AND name = %(name)s::text
+    """
+)
+LIST_LET_GO = statement(f"SELECT id FROM {PERSONALDB_GROUP} WHERE bucket_id IS NULL LIMIT 10")
+DELETE_ENTRIES = statement(
+    f"""
+    DELETE FROM {PERSONALDB_ENTRY} WHERE group_id = %(group_id)s::bigint AND index IN (
+        SELECT index FROM {PERSONALDB_ENTRY} WHERE group_id = %(group_id)s::bigint
+        ORDER BY index LIMIT %(limit)s::bigint
+    )
+    """
+)
+DELETE = statement(f"DELETE FROM {PERSONALDB_GROUP} WHERE id = %(group_id)s::bigint")
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    id: int
+    uid: str
+    head_index: int
+    head_hash: str
+    tables: dict[str, Any]
+    snapshot_index: int | None
+    """The number of the newest snapshot entry, if there is one."""
+
+
+@dataclass(frozen=True, slots=True)
+class StoredEntry:
+    statement: str
+    signature: bytes
+    payload: bytes | None
+    """The payload, or None if it is stored as an object."""
+
+    @property
+    def hash(self) -> str:
+        return hashlib.sha256(self.statement.encode()).hexdigest()
+
+
+@dataclass(frozen=True, slots=True)
+class PayloadObject:
+    """The object whose content was verified for an entry."""
+
+    bucket: BucketRecord
+    version: ObjectVersion
+
+    async def is_current(self, connection: Connection) -> bool:
+        """Lock the key until the transaction ends, and return whether it still has this version."""
+        row = (await hold_key(connection, self.bucket, self.version.key)).current
+        return row is not None and (row.id, row.created) == (self.version.row_id, self.version.last_modified)
+
+
+class GroupRows:
+    def __init__(self, pool: MetadataPool) -> None:
+        self._pool = pool
+        self.projections = ProjectionRows(pool)
+
+    async def create(self, bucket_id: int, name: str, uid: str, tables: dict[str, Any], entry: StoredEntry) -> bool:
+        """Create a group with its first entry. Return False if the name is taken or the bucket has been deleted."""
+        new = {"bucket_id": bucket_id, "name": name, "uid": uid, "tables": json.dumps(tables)}
+        return bool(await self._pool.execute(CREATE, new | _parameters(entry)))
+
+    async def find(self, bucket_id: int, name: str) -> Group:
+        """Return the group with this name. Raises `NoSuchKey` if there is none."""
+        rows = await self._pool.read(FIND, {"bucket_id": bucket_id, "name": name})
+        if not rows:
+            raise NoSuchKey(name)
+        number, uid, *rest = rows[0]
+        return Group(number, str(UUID(str(uid))), *rest)
+
+    async def add(
+        self,
+        group: Group,
+        index: int,
+        previous: str,
+        entry: StoredEntry,
+        *,
+        tables: dict[str, Any] | None = None,
+        is_snapshot: bool = False,
+        payload_object: PayloadObject | None = None,
+    ) -> bool:
+        """Append an entry. `tables` are those of a new schema.
+
+        Return False if `previous` is not the head, the group was deleted, or the payload's object was replaced.
+        """
+        new: dict[str, Any] = {"group_id": group.id, "index": index, "previous": previous}
+        new |= {"tables": None if tables is None else json.dumps(tables), "is_snapshot": is_snapshot}
+        new |= _parameters(entry)
+        if payload_object is None:
+            return bool(await self._pool.execute(ADD, new))
+
+        async def add_if_current(connection: Connection) -> bool:
+            return await payload_object.is_current(connection) and bool((await connection.execute(ADD, new)).rowcount)
+
+        return await self._pool.transaction(add_if_current, what="an entry of a PersonalDB group")
+
+    async def page(self, group: Group, after: int, limit: int = PAGE_ENTRIES) -> list[StoredEntry]:
+        """Return the entries that follow `after`, up to `PAGE_BYTES` of payload, but at least one if any exists."""
+        asked = {"group_id": group.id, "after": after, "limit": limit, "bytes": PAGE_BYTES}
+        return [_entry(row) for row in await self._pool.read(PAGE, asked)]
+
+    async def delete(self, bucket_id: int, name: str) -> None:
+        """Delete a group and its entries, and finish interrupted deletions. Raises `NoSuchKey` if there is none."""
+        if not await self._pool.execute(LET_GO, {"bucket_id": bucket_id, "name": name}):
+            raise NoSuchKey(name)
+        for (group_id,) in await self._pool.fetch(LIST_LET_GO, {}):
+            while await self._pool.execute(DELETE_ENTRIES, {"group_id": group_id, "limit": _DELETED_AT_ONCE}):
+                pass
+            await self._pool.execute(DELETE, {"group_id": group_id})
+
+
+def _parameters(entry: StoredEntry) -> dict[str, Any]:
+    return {
+        "statement": entry.statement,
+        "hash": entry.hash,
+        "signature": entry.signature,
+        "payload": entry.payload,
+    }
+
+
+def _entry(row: Sequence[Any]) -> StoredEntry:
+    text, signature, payload = row
+    return StoredEntry(text, bytes(signature), None if payload is None else bytes(payload))

@@ -1,0 +1,65 @@
+"""Determines from relationships which rows of a PersonalDB group each reader of its projections may read."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from typing import Any, Final
+
+from anvil.personaldb.format.entries import READER, sha256
+from anvil.personaldb.format.row_names import MAX_ROWS
+from dataplane.contracts.values import BucketRecord, DocumentKind
+from dataplane.errors import OverLimit
+from dataplane.relations.bucket_schema import FOLDER, OBJECT, folders_and_keys, object_id, things_above
+from dataplane.relations.port import HeldPermissions
+from dataplane.relations.relationship import Subject
+
+_READ: Final = "read"
+
+
+@dataclass(frozen=True, slots=True)
+class Readers:
+    shared: dict[str, tuple[list[str], list[str]]]
+    """The folders and rows shared with each reader, in the format of `Shared`.
+
+    A reader affected by a fault has none.
+    """
+    fault: str | None = None
+
+    @property
+    def fingerprint(self) -> str | None:
+        """A hash of the shared rows and the fault, or None if there are no readers."""
+        return sha256(json.dumps([self.shared, self.fault])) if self.shared else None
+
+
+async def find_readers(
+    permissions: HeldPermissions, bucket: BucketRecord, group: str, definition: dict[str, Any]
+) -> Readers:
+    wheres = (wanted.get("where", {}) for tables in definition.values() for wanted in tables.values())
+    shared: dict[str, tuple[list[str], list[str]]] = {}
+    fault = None
+    for name in sorted({str(where[READER]) for where in wheres if READER in where}):
+        shared[name] = ([], [])
+        if DocumentKind.RELATIONS not in bucket.documents:
+            fault = (
+                f"{READER} needs relationships: anvil admin buckets set-relations --bucket {bucket.name} --allow true"
+            )
+            continue
+        try:
+            shared[name] = await _shared(permissions, bucket, group, Subject("user", object_id(name)))
+        except OverLimit:
+            fault = f"{name!r} may read more than {MAX_ROWS:,} single rows and folders, and gets none: share folders"
+    return Readers(shared, fault)
+
+
+async def _shared(
+    permissions: HeldPermissions, bucket: BucketRecord, group: str, reader: Subject
+) -> tuple[list[str], list[str]]:
+    if any(await permissions.held(bucket.tenant_id, reader, things_above(bucket.name, f"{group}/"), (_READ,))):
+        return [""], []
+    start = object_id(f"{bucket.name}/{group}/")
+    things = await permissions.things_with(
+        bucket.tenant_id, reader, _READ, types=(FOLDER, OBJECT), id_prefix=start, limit=MAX_ROWS
+    )
+    folders, keys = folders_and_keys(things, start)
+    return sorted(folders), sorted(keys)

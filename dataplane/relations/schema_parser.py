@@ -1,0 +1,300 @@
+"""Parses the SpiceDB schema language. `schema_validation.py` validates the result.
+
+As in SpiceDB, `+` binds tightest, then `&`, then `-`. `import` and `partial` are rejected with a specific error,
+because they belong to the tool that compiles a schema from several files.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final, NoReturn
+
+from dataplane.errors import InvalidArgument
+from dataplane.relations import ITSELF
+from dataplane.relations.relationship import EVERYONE, check_relation, check_type
+from dataplane.relations.schema import (
+    AllowedSubject,
+    Arrow,
+    Caveat,
+    Definition,
+    Exclusion,
+    Expression,
+    Intersection,
+    Named,
+    Nobody,
+    Schema,
+    Self,
+    Union,
+)
+
+MAX_SCHEMA_BYTES: Final = 256 * 1024
+MAX_DEPTH: Final = 50
+"""The maximum nesting depth of parentheses and parameter types."""
+MAX_CAVEAT_CHARACTERS: Final = 4096
+_MAX_NESTED_EXCLUSIONS: Final = 4
+"""A longer chain `a - b - c ...` is parsed as the equivalent `a - (b + c ...)`, which bounds the depth of the tree."""
+
+_TOKEN = re.compile(
+    r"""(?P<space>\s+|//[^\n]*|/\*.*?\*/)
+    |(?P<text>"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*')
+    |(?P<word>[A-Za-z_][A-Za-z0-9_]*)
+    |(?P<sign>->|\.\.\.|[{}()<>:;,.|\#*/+&=\-])
+    |(?P<other>.)""",
+    re.VERBOSE | re.DOTALL,
+)
+_NO_TEXT = re.compile("[\0\ud800-\udfff]")
+"""The characters that the database cannot store, which are rejected even in comments."""
+_FLAGS = frozenset(("expiration", "self", "typechecking"))
+
+
+@dataclass(frozen=True, slots=True)
+class _Token:
+    kind: str
+    text: str
+    start: int
+
+
+def parse_schema(text: str) -> Schema:
+    """Parse a schema. A syntax error raises `InvalidArgument` with the line number and what was expected."""
+    if len(text.encode(errors="replace")) > MAX_SCHEMA_BYTES:
+        raise InvalidArgument("schema", f"{len(text)} characters", f"at most {MAX_SCHEMA_BYTES} bytes are allowed")
+    if found := _NO_TEXT.search(text):
+        line = text.count("\n", 0, found.start()) + 1
+        raise InvalidArgument("schema", found.group(), f"line {line}: this character is no text; save it as UTF-8")
+    return _Reader(text.removeprefix("\ufeff")).schema()
+
+
+class _Reader:
+    def __init__(self, text: str) -> None:
+        self._text = text
+        self._tokens = [
+            _Token(str(found.lastgroup), found.group(), found.start())
+            for found in _TOKEN.finditer(text)
+            if found.lastgroup != "space"
+        ]
+        self._tokens.append(_Token("end", "", len(text)))
+        self._at = 0
+        self._flags: set[str] = set()
+        self._depth = 0
+
+    def schema(self) -> Schema:
+        definitions: dict[str, Definition] = {}
+        caveats: dict[str, Caveat] = {}
+        while self._next.kind != "end":
+            word = self._word("'definition', 'caveat' or 'use'")
+            if word == "definition":
+                definition = self._definition()
+                self._once(definition.name, definitions)
+                definitions[definition.name] = definition
+            elif word == "caveat":
+                caveat = self._caveat()
+                self._once(caveat.name, caveats)
+                caveats[caveat.name] = caveat
+            elif word == "use":
+                flag = self._word("the name of a feature")
+                if flag not in _FLAGS:
+                    self._fail(f"the feature {flag!r} is not served; there are {', '.join(sorted(_FLAGS))}", back=1)
+                self._flags.add(flag)
+            elif word in ("import", "partial"):
+                self._fail(f"{word!r} is not served: compile the schema to one file first (zed schema compile)", back=1)
+            else:
+                self._fail("expected 'definition', 'caveat' or 'use'", back=1)
+            self._may(";")
+        return Schema(definitions, caveats)
+
+    # --- Definitions ---
+
+    def _definition(self) -> Definition:
+        name = self._type()
+        relations: dict[str, tuple[AllowedSubject, ...]] = {}
+        permissions: dict[str, Expression] = {}
+        self._must("{")
+        while not self._may("}"):
+            word = self._word("'relation', 'permission' or '}'")
+            if word not in ("relation", "permission"):
+                self._fail("expected 'relation', 'permission' or '}'", back=1)
+            own = self._name()
+            self._once(own, relations)
+            self._once(own, permissions)
+            if word == "relation":
+                self._must(":")
+                relations[own] = self._subjects()
+            else:
+                if self._may(":"):  # which types it yields: a remark for readers, checked by nobody
+                    self._list(self._type)
+                self._must("=")
+                permissions[own] = self._expression()
+            self._may(";")
+        return Definition(name, relations, permissions)
+
+    def _subjects(self) -> tuple[AllowedSubject, ...]:
+        return tuple(self._list(self._subject))
+
+    def _list(self, read: Callable[[], object]) -> list:  # type: ignore[type-arg]
+        found = [read()]
+        while self._may("|"):
+            found.append(read())
+        return found
+
+    def _subject(self) -> AllowedSubject:
+        type_name, relation, everyone, caveat, expires = self._type(), ITSELF, False, "", False
+        if self._may(":"):
+            self._must(EVERYONE)
+            everyone = True
+        elif self._may("#"):
+            relation = ITSELF if self._may(ITSELF) else self._name()
+        if self._may_word("with"):
+            if not self._is_expiration():
+                caveat = self._type()
+                expires = self._may_word("and")
+                if expires and not self._is_expiration():
+                    self._fail("expected 'expiration' after 'and'")
+            else:
+                expires = True
+            if expires:
+                self._at += 1
+        return AllowedSubject(type_name, relation, everyone, caveat, expires)
+
+    def _is_expiration(self) -> bool:
+        return "expiration" in self._flags and self._next.text == "expiration"
+
+    # --- Expressions ---
+
+    def _expression(self) -> Expression:
+        self._depth += 1
+        if self._depth > MAX_DEPTH:
+            self._fail(f"more than {MAX_DEPTH} parentheses within each other")
+        found = self._intersection()
+        excluded: list[Expression] = []
+        while self._may("-"):
+            excluded.append(self._intersection())
+        if len(excluded) > _MAX_NESTED_EXCLUSIONS:
+            excluded = [Union(tuple(excluded))]
+        for part in excluded:
+            found = Exclusion(found, part)
+        self._depth -= 1
+        return found
+
+    def _intersection(self) -> Expression:
+        parts = [self._union()]
+        while self._may("&"):
+            parts.append(self._union())
+        return parts[0] if len(parts) == 1 else Intersection(tuple(parts))
+
+    def _union(self) -> Expression:
+        parts = [self._operand()]
+        while self._may("+"):
+            parts.append(self._operand())
+        return parts[0] if len(parts) == 1 else Union(tuple(parts))
+
+    def _operand(self) -> Expression:
+        if self._may("("):
+            inner = self._expression()
+            self._must(")")
+            return inner
+        word = self._word("the name of a relation or permission")
+        if word == "nil":
+            return Nobody()
+        if word == "self" and "self" in self._flags:
+            return Self()
+        found: Expression = Named(word)
+        if self._may("->"):
+            found = Arrow(word, self._word("the name of a relation or permission"))
+        elif self._may("."):
+            how = self._word("'any' or 'all'")
+            if how not in ("any", "all"):
+                self._fail("expected 'any' or 'all'", back=1)
+            self._must("(")
+            found = Arrow(word, self._word("the name of a relation or permission"), every=how == "all")
+            self._must(")")
+        if self._next.text in ("->", "."):
+            self._fail("an arrow after an arrow is not served: name what it leads to as a permission of its own")
+        return found
+
+    # --- Caveats ---
+
+    def _caveat(self) -> Caveat:
+        name = self._type()
+        parameters: dict[str, str] = {}
+        self._must("(")
+        while True:
+            parameter = self._word("the name of a parameter")
+            self._once(parameter, parameters)
+            parameters[parameter] = self._parameter_type()
+            if not self._may(","):
+                break
+        self._must(")")
+        opened = self._must("{")
+        depth = 1
+        while depth:
+            if self._next.kind == "end":
+                self._fail("expected '}' at the end of the caveat")
+            depth += {"{": 1, "}": -1}.get(self._next.text, 0)
+            self._at += 1
+        expression = self._text[opened.start + 1 : self._tokens[self._at - 1].start].strip()
+        if not expression or len(expression) > MAX_CAVEAT_CHARACTERS:
+            self._fail(f"a caveat's expression has 1 to {MAX_CAVEAT_CHARACTERS} characters", back=1)
+        return Caveat(name, parameters, expression)
+
+    def _parameter_type(self) -> str:
+        self._depth += 1
+        if self._depth > MAX_DEPTH:
+            self._fail("too many types within each other")
+        name = self._word("a type")
+        if self._may("<"):
+            name += f"<{self._parameter_type()}>"
+            self._must(">")
+        self._depth -= 1
+        return name
+
+    # --- Tokens ---
+
+    @property
+    def _next(self) -> _Token:
+        return self._tokens[self._at]
+
+    def _may(self, sign: str) -> bool:
+        if self._next.kind != "sign" or self._next.text != sign:
+            return False
+        self._at += 1
+        return True
+
+    def _may_word(self, word: str) -> bool:
+        if self._next.kind != "word" or self._next.text != word:
+            return False
+        self._at += 1
+        return True
+
+    def _must(self, sign: str) -> _Token:
+        if not self._may(sign):
+            self._fail(f"expected {sign!r}")
+        return self._tokens[self._at - 1]
+
+    def _word(self, expected: str) -> str:
+        if self._next.kind != "word":
+            self._fail(f"expected {expected}")
+        self._at += 1
+        return self._tokens[self._at - 1].text
+
+    def _name(self) -> str:
+        name = self._word("a name")
+        check_relation(name)
+        return name
+
+    def _type(self) -> str:
+        name = self._word("the name of a type")
+        while self._may("/"):
+            name += "/" + self._word("the name of a type")
+        check_type(name)
+        return name
+
+    def _once(self, name: str, known: object) -> None:
+        if isinstance(known, dict) and name in known:
+            self._fail(f"{name!r} is defined twice", back=1)
+
+    def _fail(self, reason: str, *, back: int = 0) -> NoReturn:
+        token = self._tokens[max(0, self._at - back)]
+        line = self._text.count("\n", 0, token.start) + 1
+        raise InvalidArgument("schema", token.text[:64] or "its end", f"line {line}: {reason}")

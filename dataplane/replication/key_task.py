@@ -1,0 +1,189 @@
+"""Replicates the versions of one key that are pending or have failed, the oldest first."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Final, Protocol
+
+from dataplane.access.mandates import owner_mandate, read_mandate
+from dataplane.contracts.values import BucketRecord
+from dataplane.errors import DomainError, MarkerNotAllowed, NoSuchKey, NoSuchVersion, NotFound, Unavailable
+from dataplane.metadata.tasks.kinds import ReplicationStatus
+from dataplane.objects.delegation import Delegates
+from dataplane.objects.reader import ObjectReader
+from dataplane.replication.attempt import (
+    Attempt,
+    Destination,
+    DestinationDownError,
+    NotReplicatedError,
+    NotRetriedError,
+    Record,
+    without_key,
+)
+from dataplane.replication.local_target import LocalDestination
+from dataplane.replication.remote_target import KeyAtRemotes, RemoteBucket, RemoteDestination
+from dataplane.replication.replica_state import ReplicaState, write_state
+from dataplane.replication.rows import KeyRows, VersionRow
+from dataplane.replication.rules import Replication, ReplicationRule
+from dataplane.tasks.registry import Postponed
+from dataplane.telemetry import metrics
+
+CHANGED_SECONDS: Final = 1.0
+"""The delay before replicating a version again if it changed while it was being copied."""
+
+
+class ReplicatedBuckets(Protocol):
+    """An uncached source of the region's buckets and their replication configurations."""
+
+    async def bucket_ids(self) -> Sequence[int]:
+        """Return the ids of all buckets that have a replication configuration."""
+        ...
+
+    async def of(self, bucket_ids: Collection[int]) -> Sequence[tuple[BucketRecord, str]]:
+        """Return those of the buckets that have a replication configuration, each with its text."""
+        ...
+
+    async def named(self, name: str) -> BucketRecord | None: ...
+
+
+class Remotes(Protocol):
+    async def open(self, bucket: BucketRecord, rule: ReplicationRule) -> RemoteBucket:
+        """Return the rule's destination. Raise `DestinationDownError`, or `Postponed` if the remote is paused."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class Ports:
+    buckets: ReplicatedBuckets
+    objects: ObjectReader
+    delegates: Delegates
+    remotes: Remotes
+
+
+class KeyReplication:
+    """One run of a key's replication task. A failed version or destination does not block the others."""
+
+    def __init__(self, ports: Ports, rows: KeyRows, bucket: BucketRecord, key: str, replication: Replication) -> None:
+        self._ports = ports
+        self._rows = rows
+        self._bucket = bucket
+        self._key = key
+        self._replication = replication
+        stored = replication.mandate
+        self._mandate = owner_mandate(bucket) if stored is None else read_mandate(stored)
+        # Rules without a mandate date from releases that kept every remote replica private.
+        self._at_remotes = KeyAtRemotes(rows, sends_acls=stored is not None)
+        self._unavailable: set[str] = set()
+        self._postponed: Postponed | None = None
+        self._failure: str | None = None
+
+    async def run(self) -> None:
+        """Replicate the key's pending versions.
+
+        Raise `Postponed` or `NotReplicatedError` if the task must run again.
+        """
+        after, destinations = 0, {rule.destination for rule in self._replication.rules_of_key(self._key)}
+        while destinations - self._unavailable and (page := await self._rows.waiting(self._replication.since, after)):
+            self._at_remotes.rows_changed = False
+            for row in page:
+                await self._replicate(row)
+                after = row.row_id
+                if self._at_remotes.rows_changed:
+                    break
+        if self._postponed is not None:  # It comes first because a postponed task never runs out of attempts.
+            raise self._postponed
+        if self._failure is not None:
+            raise NotReplicatedError(self._failure)
+
+    async def _replicate(self, row: VersionRow) -> None:
+        record = Record(self._rows, row)
+        due = self._replication.rules_for(self._key, row.created, row.tags or {}, marker=row.delete_marker)
+        rules = [*due, *self._rules_with_replicas(record.state, due)]
+        reachable = [rule for rule in rules if rule.destination not in self._unavailable]
+        errors: list[NotReplicatedError] = []
+        for rule in reachable:
+            await record.save()
+            try:
+                await self._replicate_to(rule, row, record, create=rule in due)
+            except Postponed as postponed:
+                self._postponed = postponed
+                self._unavailable.add(rule.destination)
+            except (DomainError, NotReplicatedError) as error:
+                errors.append(self._failed(rule, error))
+        if errors:
+            metrics.REPLICATED.labels("failed").inc()
+            failed = replace(record.state, failure=str(errors[0]))
+            await self._rows.note(row, ReplicationStatus.FAILED, write_state(failed))
+            if retried := [error for error in errors if not isinstance(error, NotRetriedError)]:
+                self._failure = self._failure or f"A version in the bucket {self._bucket.name!r} failed: {retried[0]}"
+        elif any(rule.destination in self._unavailable for rule in rules):
+            await record.save()
+        elif any(rule.destination in record.state.replicas for rule in rules):
+            await self._complete(row, record.state)
+        elif row.status is not None:  # No rule covers it any more.
+            await self._rows.note(row, None, write_state(replace(record.state, failure="")))
+
+    def _rules_with_replicas(self, state: ReplicaState, due: Sequence[ReplicationRule]) -> list[ReplicationRule]:
+        """Return the rules whose replica still follows the version, although they would no longer copy it."""
+        if not state.replicas and not state.untracked:
+            return []
+        covered = {rule.destination for rule in due}
+        rules = [rule for rule in self._replication.rules_of_key(self._key) if rule.destination not in covered]
+        return [rule for rule in rules if state.untracked or rule.destination in state.replicas]
+
+    def _failed(self, rule: ReplicationRule, error: DomainError | NotReplicatedError) -> NotReplicatedError:
+        if isinstance(error, DestinationDownError | Unavailable):
+            self._unavailable.add(rule.destination)
+        return NotReplicatedError(without_key(str(error), self._key)) if isinstance(error, DomainError) else error
+
+    async def _complete(self, row: VersionRow, state: ReplicaState) -> None:
+        metrics.REPLICATED.labels("replicated").inc()
+        if not await self._rows.note(row, ReplicationStatus.COMPLETED, write_state(ReplicaState(state.replicas))):
+            changed = Postponed("A version changed while it was being replicated.", CHANGED_SECONDS)
+            self._postponed = self._postponed or changed
+
+    async def _replicate_to(self, rule: ReplicationRule, row: VersionRow, record: Record, *, create: bool) -> None:
+        if row.is_sealed:
+            raise NotRetriedError("Objects that are encrypted with SSE-KMS or SSE-C are not replicated.")
+        destination = await self._destination(rule)
+        delegate = await self._ports.delegates.acting_for(self._mandate)
+        source = None
+        if row.delete_marker:
+            await delegate.require_original(self._bucket, self._key)
+        else:
+            try:
+                source = await delegate.open_original(self._bucket, self._key, row.version_id)
+            except (NoSuchKey, NoSuchVersion):
+                return  # It was deleted meanwhile.
+        await destination.replicate(
+            Attempt(self._bucket, self._key, row, source, delegate, record, partial(self._is_replicated, rule)),
+            rule,
+            create=create,
+        )
+        if record.state.undeleted and row.is_current and rule.markers and await destination.is_deleted(self._key):
+            raise NotRetriedError(
+                f"A delete marker was removed, but the object is still deleted in {rule.destination!r}. Write the "
+                "object again, or remove the marker there and run `anvil admin replication start`."
+            )
+
+    async def _destination(self, rule: ReplicationRule) -> Destination:
+        if rule.remote:
+            there = await self._ports.remotes.open(self._bucket, rule)
+            return RemoteDestination(there, rule.destination, self._at_remotes)
+        target = await self._ports.buckets.named(rule.bucket)
+        if target is None or not rule.is_destination(target, self._bucket):
+            raise DestinationDownError(
+                f"The bucket {rule.bucket!r} that the rule was put for has been deleted. To replicate to a new bucket "
+                "of that name, put the replication configuration again."
+            )
+        return LocalDestination(self._ports.objects, target, self._rows.in_bucket(target.id))
+
+    async def _is_replicated(self, rule: ReplicationRule, key: str, version_id: str | None) -> bool:
+        try:
+            found = await self._ports.objects.head(self._bucket, key, version_id)
+        except (NotFound, MarkerNotAllowed):
+            return False
+        rules = self._replication.rules_for(key, found.last_modified, found.tags)
+        return found.seal is None and any(each.destination == rule.destination for each in rules)

@@ -1,0 +1,157 @@
+"""Signed S3 requests to a remote from the event loop of a node, with streamed bodies."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import aclosing
+from dataclasses import dataclass
+from typing import Final
+from urllib.request import getproxies_environment, proxy_bypass_environment  # type: ignore[attr-defined]
+
+import aiohttp
+from yarl import URL
+
+from anvil.s3.protocol import build_request, is_error_document, read_error
+from anvil.s3.request_signing import UNSIGNED_PAYLOAD, Credential, encoded_path, encoded_query
+from dataplane.net.resolver import LastingResolver
+from dataplane.net.sessions import create_session, read_body
+
+CONNECT_SECONDS: Final = 5.0
+SILENCE_SECONDS: Final = 120.0
+"""The read timeout, which allows a store time to complete a multipart upload."""
+SLOWEST_BYTES_PER_SECOND: Final = 64 << 10
+"""The minimum upload rate that a request's overall timeout allows for."""
+_MAX_ANSWER_BYTES: Final = 1 << 20
+_PIECE_BYTES: Final = 256 << 10
+
+Pieces = AsyncGenerator[bytes | memoryview, None]
+
+
+class Unreachable(Exception):
+    """The remote endpoint did not respond."""
+
+
+class RemoteRefused(Exception):
+    """The remote endpoint returned an error response."""
+
+    def __init__(self, status: int, code: str, message: str) -> None:
+        super().__init__(f"{code}: {message}" if message else code)
+        self.status = status
+        self.code = code
+
+
+@dataclass(frozen=True, slots=True)
+class Endpoint:
+    url: str
+    region: str
+    credential: Credential
+
+
+@dataclass(frozen=True)
+class Answer:
+    headers: Mapping[str, str]
+    body: bytes
+
+
+def proxy_for(url: URL) -> str | None:
+    """Return the proxy that `https_proxy`, `http_proxy` and `no_proxy` select.
+
+    aiohttp's `trust_env` would also take credentials from ~/.netrc, which conflict with the signature.
+    """
+    proxies = getproxies_environment()
+    proxy = proxies.get(url.scheme)
+    if proxy is None or proxy_bypass_environment(f"{url.raw_host}:{url.port}", proxies):
+        return None
+    return proxy if "://" in proxy else f"http://{proxy}"
+
+
+class RemoteStores:
+    """The HTTP client for remote S3 stores. Create one per process, in its event loop."""
+
+    def __init__(self) -> None:
+        self._names = LastingResolver()
+        self._session = create_session(
+            aiohttp.TCPConnector(resolver=self._names),
+            connect_seconds=CONNECT_SECONDS,
+            read_seconds=SILENCE_SECONDS,
+        )
+
+    async def close(self) -> None:
+        await self._session.close()
+        await self._names.close()
+
+    async def ask(
+        self,
+        endpoint: Endpoint,
+        method: str,
+        path: str,
+        query: Mapping[str, str] | None = None,
+        *,
+        headers: Mapping[str, str] | None = None,
+        body: bytes | Pieces = b"",
+        size: int | None = None,
+    ) -> Answer:
+        """Send a signed S3 request and return the response, or raise `Unreachable` or `RemoteRefused`.
+
+        `path` is the unencoded `/bucket/key`. `size` is the length of a streamed body.
+        """
+        base = URL(endpoint.url)
+        length = len(body) if isinstance(body, bytes) else size or 0
+        sent = body if isinstance(body, bytes) else _Sent(body)
+        host = endpoint.url.split("://", 1)[1].split("/", 1)[0]
+        payload = hashlib.sha256(body).hexdigest() if isinstance(body, bytes) else UNSIGNED_PAYLOAD
+        target, lines = build_request(
+            endpoint.credential,
+            endpoint.region,
+            method=method,
+            path=encoded_path(base.path.rstrip("/") + path),
+            query=encoded_query((query or {}).items()),
+            headers={**(headers or {}), "host": host, "x-amz-content-sha256": payload},
+            length=length,
+        )
+        url = URL(f"{base.origin()}{target}", encoded=True)
+        try:
+            async with (
+                asyncio.timeout(2 * SILENCE_SECONDS + length / SLOWEST_BYTES_PER_SECOND),
+                self._session.request(
+                    method, url, headers=lines, data=sent, allow_redirects=False, proxy=proxy_for(base)
+                ) as reply,
+            ):
+                answer = Answer(reply.headers, await read_body(reply, _MAX_ANSWER_BYTES))
+        except (aiohttp.ClientError, OSError, TimeoutError) as error:
+            if isinstance(sent, _Sent) and sent.failure is not None:  # the body's, not the endpoint's
+                raise sent.failure from error
+            raise Unreachable(f"{endpoint.url} does not answer: {_cause(error)}") from error
+        if reply.status >= 300 or is_error_document(answer.body):
+            failure = read_error(reply.status, answer.body)
+            raise RemoteRefused(reply.status, failure.code or f"{reply.status} {reply.reason}", failure.message)
+        return answer
+
+
+def _cause(error: Exception) -> str:
+    """Describe a failed request. Most of aiohttp's messages have its URL, and so the key or a proxy's password."""
+    if isinstance(error, aiohttp.ClientConnectorError):
+        return str(error)
+    if isinstance(error, aiohttp.ClientHttpProxyError):
+        return f"the proxy answered with the status {error.status}"
+    return type(error).__name__
+
+
+class _Sent:
+    """A streamed request body that records its own exception, because aiohttp does not report the cause."""
+
+    def __init__(self, pieces: Pieces) -> None:
+        self._pieces = pieces
+        self.failure: Exception | None = None
+
+    async def __aiter__(self) -> AsyncGenerator[bytes, None]:
+        async with aclosing(self._pieces):
+            try:
+                async for piece in self._pieces:
+                    for start in range(0, len(piece), _PIECE_BYTES):
+                        yield bytes(piece[start : start + _PIECE_BYTES])
+            except Exception as error:
+                self.failure = error
+                raise

@@ -1,0 +1,288 @@
+"""Writes and updates replicas in a bucket at a remote S3 endpoint.
+
+Another Anvil preserves version IDs and orders versions by age. Other stores assign their own IDs and order versions by
+arrival, so each version's state records the ID of its replica and the attributes that were last sent.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import AsyncIterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime, timedelta
+from typing import Final, NamedTuple, Protocol
+
+from dataplane.access.acl import AclGrant, Group, Permission, read_acl
+from dataplane.contracts.values import ObjectVersion, Retention
+from dataplane.errors import DomainError
+from dataplane.metadata.tasks.kinds import ReplicationStatus
+from dataplane.metadata.versions.version_ids import created_of
+from dataplane.replication.attempt import (
+    Attempt,
+    DestinationDownError,
+    NotReplicatedError,
+    NotRetriedError,
+    state_of,
+)
+from dataplane.replication.replica_state import (
+    Attribute,
+    Attributes,
+    Replica,
+    Update,
+    assumed_sent,
+    attributes_of,
+    updates,
+    write_state,
+)
+from dataplane.replication.rows import KeyRows, VersionRow
+from dataplane.replication.rules import ReplicationRule
+
+UNVERSIONED: Final = "null"
+"""The version id of a replica in a bucket without versioning, where the next version overwrites it."""
+LISTED_AT_MOST: Final = 100_000
+"""The maximum number of a key's versions that are searched for a replica whose ID was not recorded."""
+_CLOCK_SKEW: Final = timedelta(minutes=15)
+_ACL_OMITTED: Final = "The replica is private because the remote does not accept its public ACL."
+
+
+class RemoteVersion(NamedTuple):
+    version_id: str
+    seen: Attributes | None
+    """The version's retention, legal hold and presence of tags, or None if the remote's credential cannot read it."""
+    is_original: bool = False
+    """Whether another Anvil has this version id as a version that is not a replica."""
+    etag: str = ""
+    """The ETag of a version in another Anvil, if it can be compared with the original's."""
+
+
+class ListedVersion(NamedTuple):
+    version_id: str
+    modified: datetime
+    delete_marker: bool
+    etag: str
+    size: int
+
+
+class Written(NamedTuple):
+    version_id: str | None
+    """The new replica's version ID, or None if the remote already has a version with the requested ID."""
+    omitted: tuple[str, ...] = ()
+
+
+class RemoteBucket(Protocol):
+    """A bucket at a remote endpoint. Every method raises `NotReplicatedError` on failure."""
+
+    async def find(self, key: str, version_id: str) -> RemoteVersion | None: ...
+
+    def versions(self, key: str) -> AsyncIterator[ListedVersion]:
+        """Yield the versions of a key and its delete markers, each kind with the newest first."""
+        ...
+
+    async def is_deleted(self, key: str) -> bool: ...
+
+    async def put(self, attempt: Attempt, storage_class: str) -> Written:
+        """Write the object with its tags and locks, but private; or write the delete marker."""
+        ...
+
+    async def put_tags(self, key: str, version_id: str, tags: Mapping[str, str]) -> None: ...
+
+    async def put_legal_hold(self, key: str, version_id: str, *, on: bool) -> None: ...
+
+    async def put_retention(
+        self, key: str, version_id: str, retention: Retention, *, bypass_governance: bool
+    ) -> None: ...
+
+    async def put_acl(self, key: str, version_id: str, canned: str) -> bool:
+        """Set a canned ACL, where "" is private. Return False if the remote does not accept a public one."""
+        ...
+
+
+@dataclass(slots=True)
+class KeyAtRemotes:
+    """The state shared by the replication attempts for the versions of one key."""
+
+    rows: KeyRows
+    sends_acls: bool
+    listings: dict[str, dict[tuple[bool, str, int], list[ListedVersion]]] = field(default_factory=dict)
+    ordered: set[str] = field(default_factory=set)
+    """The destinations for which `_keep_order` has run."""
+    rows_changed: bool = False
+    """Whether the state of a later version was changed, so that rows which were read earlier are outdated."""
+
+
+def canned_acl(source: ObjectVersion) -> str:
+    """Return "public-read" if anyone may read the version. Other grants name tenants, which a remote does not have."""
+    grants = read_acl(source.acl, source.owner) if source.acl else ()
+    public = {AclGrant(Group.ALL_USERS, each) for each in (Permission.READ, Permission.FULL_CONTROL)}
+    return "" if public.isdisjoint(grants) else "public-read"
+
+
+class RemoteDestination:
+    def __init__(self, there: RemoteBucket, name: str, shared: KeyAtRemotes) -> None:
+        self._there = there
+        self._name = name
+        self._shared = shared
+
+    async def is_deleted(self, key: str) -> bool:
+        return await self._there.is_deleted(key)
+
+    async def replicate(self, attempt: Attempt, rule: ReplicationRule, *, create: bool) -> None:
+        source, record = attempt.source, attempt.record
+        wanted = Attributes()
+        if source is not None:
+            wanted = attributes_of(source, canned_acl(source) if self._shared.sends_acls else "")
+        replica = record.state.replicas.get(self._name, Replica())
+        was_overwritten = replica.version_ids == (UNVERSIONED,) and not attempt.row.is_current
+        is_current = replica.is_current(wanted) and _ACL_OMITTED not in replica.omitted
+        if was_overwritten or (is_current and not record.state.verify):
+            return
+        found = await self._find(attempt, replica)
+        ids = tuple(each.version_id for each in found)
+        resend = replica.overtaken and bool(found) and attempt.replica_id not in ids
+        record.set(self._name, replace(replica, version_ids=ids, overtaken=resend) if found else None)
+        if found:
+            await self._update(attempt, wanted, found)
+        if resend or (create and not found):
+            await self._write(attempt, rule, wanted, found)
+
+    async def _find(self, attempt: Attempt, replica: Replica) -> list[RemoteVersion]:
+        state = attempt.record.state
+        ids = replica.version_ids or ((attempt.replica_id,) if state.untracked else ())
+        found = [version for each in ids if (version := await self._there.find(attempt.key, each)) is not None]
+        if any(each.seen is None for each in found) and (state.verify or not replica.version_ids):
+            if replica.version_ids == (attempt.replica_id,):
+                return []  # Another Anvil ignores a version that it has already, so it can be sent again.
+            raise NotRetriedError(
+                f"The replica in {self._name!r} cannot be checked. Allow the remote's key to read and list versions, "
+                "then run `anvil admin replication start`."
+            )
+        if found or replica.version_ids or not state.untracked:
+            return found
+        matched = await self._match(attempt)
+        version = None if matched is None else await self._there.find(attempt.key, matched)
+        return [] if version is None else [version]
+
+    async def _match(self, attempt: Attempt) -> str | None:
+        """Return the id of a replica that an older release wrote without recording it.
+
+        It has the version's ETag and size and is not older. Versions with equal content are paired in their order.
+        """
+        row = attempt.row
+        candidates = (await self._listing(attempt.key)).get((row.delete_marker, row.etag, row.size), ())
+        ids = [each.version_id for each in candidates if each.modified >= row.created - _CLOCK_SKEW]
+        newer = 0
+        for twin in await self._shared.rows.twins(row) if ids else ():
+            state = state_of(twin)
+            claimed = state.replicas.get(self._name, Replica()).version_ids
+            ids = [each for each in ids if each not in claimed]
+            newer += twin.row_id > row.row_id and state.untracked and not claimed
+        return ids[newer] if newer < len(ids) else None
+
+    async def _listing(self, key: str) -> Mapping[tuple[bool, str, int], Sequence[ListedVersion]]:
+        if self._name not in self._shared.listings:
+            found: dict[tuple[bool, str, int], list[ListedVersion]] = defaultdict(list)
+            count = 0
+            async for each in self._there.versions(key):
+                if (count := count + 1) > LISTED_AT_MOST:
+                    raise NotRetriedError(f"The key has more than {LISTED_AT_MOST} versions in {self._name!r}.")
+                if created_of(each.version_id) is None:  # In Anvil, another id means another version.
+                    found[each.delete_marker, each.etag, each.size].append(each)
+            self._shared.listings[self._name] = found
+        return self._shared.listings[self._name]
+
+    async def _write(
+        self, attempt: Attempt, rule: ReplicationRule, wanted: Attributes, earlier: Sequence[RemoteVersion]
+    ) -> None:
+        overtaken = await self._keep_order(attempt)
+        try:
+            written = await self._there.put(attempt, rule.storage_class)
+        except (DomainError, NotReplicatedError) as error:
+            if overtaken is not None and not isinstance(error, DestinationDownError):  # Nothing was written.
+                await self._shared.rows.note(overtaken, overtaken.status, overtaken.state)
+                self._shared.ordered.discard(self._name)
+            raise
+        version_id = written.version_id or attempt.replica_id
+        ids = tuple(dict.fromkeys((*(each.version_id for each in earlier), version_id)))
+        # Some stores ignore the lock headers of a PUT, so a lock counts only once it was seen or set again.
+        set_now = {
+            Attribute.LEGAL_HOLD: wanted.legal_hold,
+            Attribute.RETENTION: wanted.retention,
+            Attribute.ACL: wanted.acl,
+        }
+        unsettled = frozenset(attribute for attribute, value in set_now.items() if value)
+        former = attempt.record.state.replicas.get(self._name, Replica()).sent or Attributes()
+        sent: Attributes | None = replace(wanted, acl=former.acl)  # The ACL is set in a request of its own.
+        if written.version_id is None and attempt.source is not None:
+            sent = None
+        attempt.record.set(self._name, Replica(ids, sent, unsettled, omitted=written.omitted))
+        if sent is None or unsettled:
+            await attempt.record.save()
+            version = await self._there.find(attempt.key, version_id)
+            if version is None:
+                raise NotReplicatedError(f"The replica is not in {self._name!r}, although the remote accepted it.")
+            await self._update(attempt, wanted, [version])
+
+    async def _keep_order(self, attempt: Attempt) -> VersionRow | None:
+        """Before an old version is written, have the newest replica sent again, so that it stays the current one.
+
+        Return that version's row as it was before.
+        """
+        if attempt.row.is_current or self._name in self._shared.ordered:
+            return None
+        self._shared.ordered.add(self._name)
+        newest = await self._shared.rows.newest_copied(self._name, attempt.row.row_id)
+        if newest is None:
+            return None
+        state = state_of(newest)
+        replica = replace(state.replicas.get(self._name, Replica()), overtaken=True)
+        status = ReplicationStatus.PENDING if newest.was_completed else newest.status
+        marked = replace(state, replicas={**state.replicas, self._name: replica})
+        await self._shared.rows.note(newest, status, write_state(marked))
+        self._shared.rows_changed = True
+        return newest
+
+    async def _update(self, attempt: Attempt, wanted: Attributes, versions: Sequence[RemoteVersion]) -> None:
+        """Apply every attribute update that the remote accepts, so that a rejected one cannot block a legal hold."""
+        record = attempt.record
+        replica = record.state.replicas[self._name]
+        sent = replica.sent or assumed_sent(wanted, versions[0].seen or Attributes())
+        now = datetime.now(UTC)
+        steps = [(each, step) for each in versions for step in updates(wanted, sent, each.seen, replica.unsettled, now)]
+        differs = any(version.etag not in ("", attempt.row.etag) for version in versions)
+        if differs or any(version.is_original for version, _ in steps):
+            raise NotRetriedError(f"{self._name!r} has a different version with the same id.")
+        if steps:
+            begun = replica.unsettled | {step.attribute for _, step in steps}
+            record.set(self._name, replace(replica, sent=sent, unsettled=begun))
+            await record.save()
+        failures: dict[Attribute, NotReplicatedError] = {}
+        omitted = [text for text in replica.omitted if text != _ACL_OMITTED]
+        for version, step in steps:
+            try:
+                if not await self._apply(attempt, version.version_id, step, wanted):
+                    wanted = replace(wanted, acl=sent.acl)
+                    omitted.append(_ACL_OMITTED)
+            except DestinationDownError:
+                raise
+            except NotReplicatedError as error:
+                failures[step.attribute] = error
+        sent = replace(wanted, **{attribute.value: getattr(sent, attribute.value) for attribute in failures})
+        record.set(self._name, replace(replica, sent=sent, unsettled=frozenset(failures), omitted=tuple(omitted)))
+        if failures:
+            raise next(iter(failures.values()))
+
+    async def _apply(self, attempt: Attempt, version_id: str, step: Update, wanted: Attributes) -> bool:
+        """Apply one attribute update to a replica. Return False if the remote does not accept a public ACL."""
+        assert attempt.source is not None, "a delete marker has no attributes"
+        there, key = self._there, attempt.key
+        match step.attribute:
+            case Attribute.LEGAL_HOLD:
+                await there.put_legal_hold(key, version_id, on=bool(wanted.legal_hold))
+            case Attribute.RETENTION:
+                assert step.retention is not None
+                await there.put_retention(key, version_id, step.retention, bypass_governance=step.bypass_governance)
+            case Attribute.ACL:
+                return await there.put_acl(key, version_id, wanted.acl)
+            case Attribute.TAGS:
+                await there.put_tags(key, version_id, attempt.source.tags)
+        return True

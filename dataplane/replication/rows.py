@@ -1,0 +1,268 @@
+"""The replication status and state of versions. Changing them does not change a version, so nothing is journaled."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from dataplane.metadata.database.arrays import TextArray
+from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.tables import INDEXED_BY_ID, OBJECT_VERSION, TASK, statement
+from dataplane.metadata.tasks.kinds import ReplicationStatus, TaskKind
+from dataplane.metadata.versions.row_updates import PENDING_AGAIN
+
+VERSIONS_AT_ONCE = 100
+KEYS_AT_ONCE = 1000
+TWINS_AT_MOST = 1000
+
+_COMPLETED = f"'{ReplicationStatus.COMPLETED}'"
+_PENDING = f"'{ReplicationStatus.PENDING}'"
+_UNFINISHED = f"{_PENDING}, '{ReplicationStatus.FAILED}'"
+_OF_KEY = "bucket_id = %(bucket_id)s::bigint AND key = %(key)s::text"
+_SELECTED = """
+    id, change, version_id, created, is_current, delete_marker, size, etag, tags, seal IS NOT NULL, replication,
+    replication_state
+"""
+_WAITS = f"(replication IN ({_UNFINISHED}) OR (replication IS NULL AND created >= %(since)s::timestamptz))"
+
+
+def _versions_of(key: str) -> str:
+    """Return the subquery for all versions of a key, which two partial indexes hold."""
+    of_key = f"bucket_id = %(bucket_id)s::bigint AND key = {key}"
+    return f"""(
+        SELECT * FROM {OBJECT_VERSION} WHERE {of_key} AND is_current
+        UNION ALL
+        SELECT * FROM {OBJECT_VERSION} WHERE {of_key} AND NOT is_current
+    )"""
+
+
+def _rows_named(version_id: str) -> str:
+    """Return the subquery for a row's id. Rows are named by version id, since an arriving replica can renumber them."""
+    return f"""(
+        SELECT id FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND version_id = {version_id} AND {INDEXED_BY_ID}
+        UNION ALL
+        SELECT id FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND version_id = {version_id} AND is_current
+    )"""
+
+
+def _flagged(flag: str) -> str:
+    return f"""{PENDING_AGAIN}, replication_state = coalesce(replication_state, '{{}}') || '{{"{flag}": true}}'"""
+
+
+_VERSIONS = _versions_of("%(key)s::text")
+
+WAITING = statement(
+    f"""
+    SELECT {_SELECTED} FROM {_VERSIONS} v
+    WHERE id > %(after)s::bigint AND {_WAITS}
+    ORDER BY id
+    LIMIT {VERSIONS_AT_ONCE}
+    """
+)
+
+NEWEST_COPIED = statement(
+    f"""
+    SELECT {_SELECTED} FROM {_VERSIONS} v
+    WHERE id > %(after)s::bigint AND (
+        replication_state -> 'replicas' -> %(destination)s::text IS NOT NULL
+        OR replication_state -> 'untracked' IS NOT NULL
+        OR (replication IN ({_COMPLETED}, {_PENDING}) AND replication_state -> 'replicas' IS NULL)
+    )
+    ORDER BY id DESC
+    LIMIT 1
+    """
+)
+
+TWINS = statement(
+    f"""
+    SELECT {_SELECTED} FROM {_VERSIONS} v
+    WHERE etag = %(etag)s::text AND size = %(size)s::bigint AND delete_marker = %(delete_marker)s::boolean
+        AND id <> %(row_id)s::bigint
+    ORDER BY id DESC
+    LIMIT {TWINS_AT_MOST}
+    """
+)
+
+# A version that changed while it was being copied is not complete.
+NOTE = statement(
+    f"""
+    UPDATE {OBJECT_VERSION} SET replication_state = %(state)s::text::jsonb, replication = CASE
+        WHEN %(status)s::text = {_COMPLETED} AND change <> %(change)s::bigint THEN {_PENDING} ELSE %(status)s::text
+    END
+    WHERE id IN {_rows_named("%(version_id)s::text")}
+    RETURNING replication
+    """
+)
+
+MARK_CHANGED = statement(
+    f"""
+    UPDATE {OBJECT_VERSION} SET replication = {_PENDING}
+    WHERE id IN {_rows_named("ANY (%(version_ids)s::text[])")} AND replication = {_COMPLETED}
+    """
+)
+
+MARK_UNDELETED = statement(
+    f"""
+    UPDATE {OBJECT_VERSION} SET {_flagged("undeleted")}
+    WHERE {_OF_KEY} AND is_current AND NOT delete_marker AND replication IN ({_COMPLETED}, {_UNFINISHED})
+    """
+)
+
+MARK_FOR_VERIFICATION = statement(
+    f"""
+    UPDATE {OBJECT_VERSION} SET {_flagged("verify")}
+    WHERE id = ANY (ARRAY(
+        SELECT v.id FROM unnest(%(keys)s::text[]) AS listed (name) CROSS JOIN LATERAL {_versions_of("listed.name")} v
+        WHERE v.replication IN ({_COMPLETED}, {_UNFINISHED})
+    ))
+    """
+)
+
+# The state of a replica is the id of the bucket that it came from.
+ORIGIN = statement(
+    f"""
+    SELECT (replication_state ->> 'origin')::bigint FROM {OBJECT_VERSION}
+    WHERE id IN {_rows_named("%(version_id)s::text")}
+    """
+)
+
+SET_ORIGIN = statement(
+    f"""
+    UPDATE {OBJECT_VERSION} SET replication_state = jsonb_build_object('origin', %(origin)s::bigint)
+    WHERE id IN {_rows_named("%(version_id)s::text")}
+    """
+)
+
+KEYS = statement(
+    f"""
+    SELECT key FROM {OBJECT_VERSION}
+    WHERE bucket_id = %(bucket_id)s::bigint AND is_current AND key > %(after)s::text
+    ORDER BY key
+    LIMIT {KEYS_AT_ONCE}
+    """
+)
+
+# A delete marker without a status does not count: older releases left those of lifecycle rules so.
+KEYS_THAT_WAIT = statement(
+    f"""
+    SELECT listed.name FROM unnest(%(keys)s::text[]) AS listed (name)
+    CROSS JOIN LATERAL (
+        SELECT FROM {_versions_of("listed.name")} v
+        WHERE {_WAITS} AND (replication IS NOT NULL OR NOT delete_marker)
+        LIMIT 1
+    ) found
+    """
+)
+
+QUEUED = statement(
+    f"""
+    SELECT count(*) FROM (
+        SELECT FROM {TASK} WHERE kind = '{TaskKind.REPLICATE_OBJECT}' AND NOT dead LIMIT %(limit)s::bigint
+    ) found
+    """
+)
+
+
+class VersionRow(NamedTuple):
+    row_id: int
+    change: int
+    version_id: str
+    created: datetime
+    is_current: bool
+    delete_marker: bool
+    size: int
+    etag: str
+    tags: Mapping[str, str] | None
+    is_sealed: bool
+    """Whether the version is encrypted with SSE-C or SSE-KMS."""
+    status: str | None
+    state: Mapping[str, Any] | None
+
+    @property
+    def was_completed(self) -> bool:
+        return self.status in (ReplicationStatus.COMPLETED, ReplicationStatus.PENDING)
+
+
+class KeyRows:
+    """Reads and updates the replication state of the versions of one key."""
+
+    def __init__(self, pool: MetadataPool, bucket_id: int, key: str) -> None:
+        self._pool = pool
+        self._name = key
+        self._key = {"bucket_id": bucket_id, "key": key}
+
+    def in_bucket(self, bucket_id: int) -> KeyRows:
+        return KeyRows(self._pool, bucket_id, self._name)
+
+    async def origin(self, version_id: str) -> int | None:
+        """Return the id of the bucket that a replica came from, if that was recorded."""
+        rows = await self._pool.read(ORIGIN, {**self._key, "version_id": version_id})
+        return rows[0][0] if rows else None
+
+    async def set_origin(self, version_id: str, bucket_id: int) -> None:
+        await self._pool.execute(SET_ORIGIN, {**self._key, "version_id": version_id, "origin": bucket_id})
+
+    async def waiting(self, since: datetime, after: int) -> list[VersionRow]:
+        """Return a page of the versions after the row `after` that are pending or have failed, the oldest first."""
+        return [
+            VersionRow(*row) for row in await self._pool.read(WAITING, {**self._key, "since": since, "after": after})
+        ]
+
+    async def newest_copied(self, destination: str, after: int) -> VersionRow | None:
+        """Return the newest version after the row `after` that has, or may have, a replica at the destination."""
+        rows = await self._pool.read(NEWEST_COPIED, {**self._key, "destination": destination, "after": after})
+        return VersionRow(*rows[0]) if rows else None
+
+    async def twins(self, version: VersionRow) -> list[VersionRow]:
+        """Return the other versions that have the same content, the newest first."""
+        alike = {"etag": version.etag, "size": version.size, "delete_marker": version.delete_marker}
+        return [
+            VersionRow(*row) for row in await self._pool.read(TWINS, {**self._key, **alike, "row_id": version.row_id})
+        ]
+
+    async def note(self, version: VersionRow, status: str | None, state: Mapping[str, Any] | None) -> bool:
+        """Store the status and the state. Return False if the version changed meanwhile and so is not COMPLETED."""
+        parameters = {
+            **self._key,
+            "version_id": version.version_id,
+            "change": version.change,
+            "status": status,
+            "state": None if state is None else json.dumps(state),
+        }
+        return all(stored == status for (stored,) in await self._pool.fetch(NOTE, parameters))
+
+    async def mark_changed(self, version_ids: Sequence[str]) -> None:
+        """Make completed versions pending. Nodes of older releases change versions without doing so."""
+        await self._pool.execute(MARK_CHANGED, {**self._key, "version_ids": TextArray(version_ids)})
+
+    async def mark_undeleted(self) -> None:
+        """Mark the current version for a check against the destinations, because a delete marker was removed."""
+        await self._pool.execute(MARK_UNDELETED, self._key)
+
+
+class ReplicationRows:
+    def __init__(self, pool: MetadataPool) -> None:
+        self._pool = pool
+
+    def of_key(self, bucket_id: int, key: str) -> KeyRows:
+        return KeyRows(self._pool, bucket_id, key)
+
+    async def keys(self, bucket_id: int, after: str) -> list[str]:
+        """Return the next `KEYS_AT_ONCE` keys, in order."""
+        return [row[0] for row in await self._pool.read(KEYS, {"bucket_id": bucket_id, "after": after})]
+
+    async def keys_that_wait(self, bucket_id: int, keys: Sequence[str], since: datetime) -> list[str]:
+        """Return those of the keys that have a pending or a failed version."""
+        parameters = {"bucket_id": bucket_id, "keys": TextArray(keys), "since": since}
+        return [row[0] for row in await self._pool.read(KEYS_THAT_WAIT, parameters)]
+
+    async def mark_for_verification(self, bucket_id: int, keys: Sequence[str]) -> None:
+        """Mark all replicated versions of the keys for a check against their destinations."""
+        await self._pool.execute(MARK_FOR_VERIFICATION, {"bucket_id": bucket_id, "keys": TextArray(keys)})
+
+    async def has_queued(self, count: int) -> bool:
+        """Return whether at least `count` keys have a task."""
+        [[found]] = await self._pool.read(QUEUED, {"limit": count})
+        return bool(found >= count)

@@ -1,0 +1,1 @@
+"""The background jobs that extract, index and embed the text of objects."""

@@ -1,0 +1,66 @@
+"""Resolves the field names of a filter to an object's values, independent of any index definition.
+
+key size modified etag content_type storage_class     a built-in field
+tag:NAME  x-amz-meta-NAME                             a tag, or an entry of the user metadata
+any other name                                        the tag if it exists, otherwise the metadata entry
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Final
+
+from dataplane.contracts.seals import SealKind
+from dataplane.contracts.values import ObjectVersion
+
+OWN: Final = frozenset(("key", "size", "modified", "etag", "content_type", "storage_class"))
+TAG: Final = "tag:"
+METADATA: Final = "x-amz-meta-"
+DEFAULT_CONTENT_TYPE: Final = "binary/octet-stream"
+"""The content type that S3 reports for an object without one."""
+
+
+def asks_for_tags(names: Iterable[str]) -> bool:
+    """Return whether a search on these fields can reveal tags, which requires a separate permission."""
+    return any(name not in OWN and not name.lower().startswith(METADATA) for name in names)
+
+
+def value_of(version: ObjectVersion, name: str) -> str | None:
+    match name:
+        case "key":
+            return version.key
+        case "size":
+            return str(version.size)
+        case "modified":
+            return version.last_modified.isoformat()
+        case "etag":
+            return version.etag
+        case "content_type":
+            return version.headers.content_type or DEFAULT_CONTENT_TYPE
+        case "storage_class":
+            return version.storage_class
+    if name.startswith(TAG):
+        return version.tags.get(name.removeprefix(TAG))
+    metadata = None if _is_closed(version) else version.user_metadata.get(name.lower().removeprefix(METADATA))
+    return metadata if name.lower().startswith(METADATA) else version.tags.get(name, metadata)
+
+
+def described(version: ObjectVersion, *, with_tags: bool) -> dict[str, Any]:
+    """Return an object as a search hit. The metadata of an SSE-C object is omitted, since it requires the key."""
+    found: dict[str, Any] = {
+        "key": version.key,
+        "size": version.size,
+        "modified": version.last_modified.isoformat(timespec="milliseconds").replace("+00:00", "Z"),
+        "etag": version.etag,
+        "content_type": version.headers.content_type or DEFAULT_CONTENT_TYPE,
+        "storage_class": version.storage_class,
+    }
+    if version.user_metadata and not _is_closed(version):
+        found["metadata"] = dict(version.user_metadata)
+    if version.tags and with_tags:
+        found["tags"] = dict(version.tags)
+    return found
+
+
+def _is_closed(version: ObjectVersion) -> bool:
+    return version.seal is not None and version.seal.kind is SealKind.CUSTOMER

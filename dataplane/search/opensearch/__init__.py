@@ -1,0 +1,1 @@
+"""Stores and searches text indexes in OpenSearch."""

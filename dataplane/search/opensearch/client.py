@@ -1,0 +1,118 @@
+"""Sends requests to the configured OpenSearch cluster."""
+
+from __future__ import annotations
+
+import base64
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from dataplane.errors import Unavailable
+from dataplane.net.http_client import CallPool, HttpCall, Unreached
+
+SEARCH_SECONDS: Final = 10
+WRITE_SECONDS: Final = 60
+_ANSWER_BYTES: Final = 64 << 20
+_MAX_CALLS: Final = 8
+
+
+class OpenSearchFailed(Unavailable):
+    """A request to OpenSearch failed. The message is meant for operators.
+
+    It includes only the type of OpenSearch's error, because the rest may quote documents and queries.
+    """
+
+    def __init__(self, reason: str) -> None:
+        super().__init__(f"OpenSearch: {reason}")
+
+
+class OpenSearch:
+    """An OpenSearch client, one per process.
+
+    `name` is the alias that holds the region's documents, and `credentials` has the form USER:PASSWORD.
+    """
+
+    def __init__(self, url: str, name: str, credentials: str = "") -> None:
+        self.name = name
+        self._url = f"{url.rstrip('/')}/{name}"
+        self._headers = {}
+        if credentials:
+            self._headers["Authorization"] = f"Basic {base64.b64encode(credentials.encode()).decode()}"
+        self._calls = CallPool(_MAX_CALLS, "opensearch")
+
+    def close(self) -> None:
+        self._calls.close()
+
+    async def search(self, asked: Mapping[str, Any]) -> dict[str, Any]:
+        """Run a search. Raises `OpenSearchFailed` unless all shards respond."""
+        limited = {**asked, "timeout": f"{SEARCH_SECONDS}s", "track_total_hits": False}
+        return await self.call("POST", "/_search?allow_partial_search_results=false", limited, SEARCH_SECONDS)
+
+    async def there(self, ids: Sequence[str]) -> set[str] | None:
+        """Return the IDs that exist, or None if the index does not. Raises `OpenSearchFailed`."""
+        found = (await self.call("POST", "/_mget?_source=false", {"ids": [*ids, "none"]}, SEARCH_SECONDS))["docs"]
+        errors = {document["error"]["type"] for document in found if "error" in document}
+        if errors == {"index_not_found_exception"}:
+            return None
+        if errors:
+            raise OpenSearchFailed(", ".join(sorted(errors)))
+        return {document["_id"] for document in found if document["found"]}
+
+    async def refresh(self) -> None:
+        """Make all writes visible to searches. Raises `OpenSearchFailed`."""
+        if (await self.call("POST", "/_refresh"))["_shards"]["failed"]:
+            raise OpenSearchFailed("some shards cannot be refreshed")
+
+    async def remove(self, query: Mapping[str, Any], *, limit: int) -> int:
+        """Delete up to `limit` matching documents, and return their number. Raises `OpenSearchFailed`."""
+        path = f"/_delete_by_query?conflicts=proceed&refresh=true&max_docs={limit}"
+        answer = await self.call("POST", path, {"query": query})
+        if answer["failures"]:
+            raise OpenSearchFailed("some documents cannot be deleted")
+        return int(answer["deleted"])
+
+    async def call(
+        self, method: str, path: str, body: Mapping[str, Any] | None = None, seconds: float = WRITE_SECONDS
+    ) -> dict[str, Any]:
+        """Send a JSON request. `path` is appended to the URL of the alias. Raises `OpenSearchFailed`."""
+        return await self._send(method, path, b"" if body is None else json.dumps(body).encode(), seconds)
+
+    async def bulk(self, lines: bytes, *, at_once: bool) -> None:
+        """Send a bulk request, and raise `OpenSearchFailed` if any item fails.
+
+        With `at_once`, the changes are searchable on return.
+        """
+        # An index that OpenSearch made by itself would not know what the fields are.
+        path = f"/_bulk?require_alias=true&refresh={'true' if at_once else 'false'}"
+        answer = await self._send("POST", path, lines, WRITE_SECONDS)
+        if answer["errors"]:
+            results = [result for item in answer["items"] for result in item.values()]
+            raise OpenSearchFailed(next(_said(result["status"], result) for result in results if "error" in result))
+
+    async def _send(self, method: str, path: str, body: bytes, seconds: float) -> dict[str, Any]:
+        call = HttpCall(
+            f"{self._url}{path}",
+            body,
+            self._headers,
+            timeout_seconds=seconds,
+            most_bytes=_ANSWER_BYTES,
+            method=method,
+        )
+        try:
+            answer = await call.send(self._calls)
+        except Unreached as error:
+            raise OpenSearchFailed(str(error)) from error
+        if answer.status == 401:
+            raise OpenSearchFailed("it answered 401: check OPENSEARCH_CREDENTIALS")
+        try:
+            document = json.loads(answer.body)
+        except ValueError:
+            raise OpenSearchFailed(f"it answered {answer.status} and no JSON") from None
+        if not 200 <= answer.status < 300 or not isinstance(document, dict):
+            raise OpenSearchFailed(_said(answer.status, document))
+        return document
+
+
+def _said(status: int, answer: Any) -> str:
+    error = answer.get("error") if isinstance(answer, dict) else None
+    return f"it answered {status} {error.get('type', '') if isinstance(error, dict) else ''}".rstrip()

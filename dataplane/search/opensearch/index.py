@@ -1,0 +1,113 @@
+"""Stores the words of documents in OpenSearch, for text indexes that are too large for one database server.
+
+One OpenSearch index holds the documents of all buckets in a region. A write must have the same or a higher version than
+the stored document, so an indexer that has lost its lease cannot overwrite newer data.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import json
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from dataplane.metadata.database.arrays import TextArray
+from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.replica import Reads
+from dataplane.search.model.compiled_query import CompiledQuery
+from dataplane.search.model.filters import EVERYTHING, Filter
+from dataplane.search.opensearch.client import OpenSearch
+from dataplane.search.opensearch.documents import DEFINITION, begun_mark, joined, label_of, number_of
+from dataplane.search.opensearch.search import WINDOW, OpenSearchSearch
+from dataplane.search.postgres.document_rows import MARKED, Document, marks_of
+from dataplane.search.postgres.document_search import Bounds
+from dataplane.search.postgres.external_index_rows import ELSEWHERE, clock
+from dataplane.search.postgres.index_rows import IndexRows, TextIndex
+
+BULK_BYTES: Final = 16 << 20
+"""The maximum size of a bulk request. OpenSearch accepts 100 MiB by default."""
+REMOVED_AT_ONCE: Final = 10_000
+
+
+class OpenSearchWords:
+    """The `WordStore` that uses OpenSearch. Each process has one instance."""
+
+    needs_sequences = True
+
+    def __init__(self, pool: MetadataPool, cluster: OpenSearch) -> None:
+        self._pool = pool
+        self._cluster = cluster
+        self._version = 0
+        self._here: set[str] = set()
+
+    async def begin(self, indexes: Sequence[TextIndex]) -> Collection[int]:
+        self._version = await clock(self._pool)
+        begun = {begun_mark(index.id, generation): index.id for index in indexes for generation in index.begun}
+        there = await self._cluster.there([*(begun.keys() - self._here)])
+        if there is None:
+            self._here = set()
+            await self._cluster.call("PUT", "-1", {**DEFINITION, "aliases": {self._cluster.name: {}}})
+            return {*begun.values()}
+        self._here = begun.keys() & (self._here | there)
+        return {begun[mark] for mark in begun.keys() - self._here}
+
+    async def start(self, index: TextIndex) -> None:
+        assert index.building is not None, "only what is being built is started"
+        mark = begun_mark(index.id, index.building)
+        await self._cluster.bulk(self._lines(mark, {"labels": [mark]}), at_once=False)
+
+    async def write(
+        self, index: TextIndex, generation: int, documents: Sequence[Document], gone: Sequence[str], *, at_once: bool
+    ) -> Sequence[Document]:
+        keys = [document.key for document in documents]
+        asked = {"bucket_id": index.bucket_id, "owner": index.owner, "keys": TextArray(keys)}
+        marks = marks_of(index, await self._pool.read(MARKED, asked) if keys else [])
+        parts = joined(self._changes(label_of(index.id, generation), documents, gone, marks), BULK_BYTES)
+        while (part := await asyncio.to_thread(next, parts, None)) is not None:
+            await self._cluster.bulk(part, at_once=at_once)
+        return [replace(document, words="", sequence="", marks=ELSEWHERE) for document in documents]
+
+    async def complete(self) -> None:
+        await self._cluster.refresh()
+
+    async def remove_remains(self) -> None:
+        for index_id, generation in await IndexRows(self._pool).remains():
+            labels = [label_of(index_id, generation), begun_mark(index_id, generation)]
+            await self._cluster.refresh()
+            while await self._cluster.remove({"terms": {"labels": labels}}, limit=REMOVED_AT_ONCE):
+                pass
+
+    def search(
+        self, reads: Reads, index: TextIndex, text: CompiledQuery, bounds: Bounds, *, wanted: Filter, suffix: str
+    ) -> OpenSearchSearch:
+        # Which objects fit is asked of the database, afterwards.
+        ranked = bounds.ranked if wanted == EVERYTHING and not suffix else WINDOW
+        bounds = bounds._replace(ranked=min(ranked, WINDOW), judged=min(bounds.judged, WINDOW))
+        return OpenSearchSearch(self._cluster, reads, index, text, bounds)
+
+    def _changes(
+        self, label: str, documents: Sequence[Document], gone: Sequence[str], marks: Mapping[str, str]
+    ) -> Iterator[bytes]:
+        for document in documents:
+            source = {
+                "key": f"{label}/{document.key}",
+                "written": number_of(document.written),
+                "labels": [label, *(f"{label}{mark}" for mark in marks.get(document.key, ""))],
+                "words": document.sequence,
+            }
+            yield self._lines(_id(label, document.key), source)
+        for key in gone:
+            yield self._lines(_id(label, key))
+
+    def _lines(self, document_id: str, source: Mapping[str, Any] | None = None) -> bytes:
+        """Return the bulk request lines that index a document, or that delete it if `source` is None."""
+        named = {"_id": document_id, "version": self._version, "version_type": "external_gte"}
+        lines = [{"delete": named}] if source is None else [{"index": named}, source]
+        return "".join(f"{json.dumps(line, ensure_ascii=False)}\n" for line in lines).encode()
+
+
+def _id(label: str, key: str) -> str:
+    """Return a document's ID. It is a hash, because IDs are limited to 512 bytes and keys may have 1,024."""
+    return hashlib.sha256(f"{label}/{key}".encode()).hexdigest()

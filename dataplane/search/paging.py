@@ -1,0 +1,118 @@
+"""Builds pages of hits ordered by key, by a field or by relevance, with an access check for each hit.
+
+Objects that the caller may not read are treated as absent. They affect neither the length of a page nor its end.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from typing import Final, NamedTuple, TypeAlias
+
+from dataplane.access.policy.scope import ANY_KEY, KeyScope
+from dataplane.contracts.values import ObjectVersion
+from dataplane.metadata.listings.key_ranges import Ranges, common
+from dataplane.metadata.listings.keyspace import after
+from dataplane.search.postgres.document_search import Match, order_of
+from dataplane.search.postgres.name_search import NameSearch
+from dataplane.search.postgres.object_search import COMPARED_AT_ONCE, RowSearch
+from dataplane.search.postgres.ordered_search import OrderedSearch
+
+MOST_AT_ONCE: Final = 2_000
+"""The limit to which the batch of matches grows if pages are small and the caller may read few objects."""
+
+MayRead: TypeAlias = Callable[[Sequence[ObjectVersion], bool], Awaitable[Sequence[bool]]]
+"""Returns whether the caller may read each object. If the flag is true, its tags must be readable too."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reader:
+    """The caller of a search, and its permissions in the bucket."""
+
+    name: str
+    listed: Ranges
+    """The key ranges that the caller may list."""
+    may_read: MayRead
+    """The access check for individual hits."""
+    scope: KeyScope = ANY_KEY
+    """The key ranges in which the caller may be able to read objects."""
+
+
+class Found(NamedTuple):
+    hits: list[ObjectVersion]
+    place: str | None
+    """The position at which the next page starts, or None if this is the last page."""
+    incomplete: bool = False
+    """Whether the page ended at a search limit, so that it may be short."""
+
+
+@dataclass(frozen=True, slots=True)
+class Walk:
+    rows: RowSearch
+    reader: Reader
+    limit: int
+    with_tags: bool
+    max_compared: int
+
+    async def by_key(self, start: str, names: NameSearch | None = None) -> Found:
+        """Return the page that begins at the key `start`. With `names`, only the objects that it finds."""
+        hits: list[ObjectVersion] = []
+        compared, at_once = 0, self.limit
+        for keys in self.reader.listed:
+            while (rest := keys.rest(start)) is not None:
+                if compared >= self.max_compared:
+                    return Found(hits, start, True)
+                # Where the page ends must not tell which objects fit that the caller may not read.
+                most = min(COMPARED_AT_ONCE, self.max_compared - compared)
+                stretch = await (names or self.rows).stretch(rest, limit=at_once, most=most)
+                compared += stretch.compared
+                hits += await self._readable(stretch.found)
+                if len(hits) >= self.limit:
+                    return Found(hits[: self.limit], after(hits[self.limit - 1].key))
+                start = rest.stop if stretch.next_start is None else stretch.next_start
+                at_once = max(at_once, min(4 * at_once, MOST_AT_ONCE))  # the caller may read few of them
+        return Found(hits, None)
+
+    async def by_field(self, search: OrderedSearch, start: str) -> Found:
+        """Return a page in field order.
+
+        Only fully readable key ranges are searched, because the positions of other objects would leak information about
+        them.
+        """
+        ranges = common(self.reader.listed, self.reader.scope.sure)
+        hits: list[ObjectVersion] = []
+        compared = 0
+        place: str | None = start
+        while place is not None:
+            left = self.limit - len(hits)
+            if not left or compared >= self.max_compared:
+                return Found(hits, place, left > 0)
+            most = min(COMPARED_AT_ONCE, self.max_compared - compared)
+            stretch = await search.stretch(ranges, place, limit=left, most=most)
+            compared += stretch.compared
+            hits += await self._readable(stretch.found)
+            place = stretch.next_start
+        return Found(hits, None, bool(common(self.reader.listed, self.reader.scope.perhaps)))
+
+    async def by_rank(self, matches: Sequence[Match], place: str) -> Found:
+        """Return a page of the readable matches that follow `place`, the position of the previous page's last hit."""
+        rest = [match for match in matches if not place or order_of(match.place) > order_of(place)]
+        hits: list[ObjectVersion] = []
+        start, at_once = 0, min(2 * self.limit, MOST_AT_ONCE)
+        while start < len(rest):
+            hits += await self._of_matches(rest[start : start + at_once])
+            if len(hits) > self.limit:
+                del hits[self.limit :]
+                last = next(match for match in rest if match.key == hits[-1].key)
+                return Found(hits, last.place)
+            start += at_once
+            at_once = min(4 * at_once, MOST_AT_ONCE)  # the caller may read few of them
+        return Found(hits, None)
+
+    async def _of_matches(self, matches: Sequence[Match]) -> list[ObjectVersion]:
+        found = await self.rows.among({match.key: match.written for match in matches})
+        return await self._readable([found[match.key] for match in matches if match.key in found])
+
+    async def _readable(self, found: Sequence[ObjectVersion]) -> list[ObjectVersion]:
+        allowed = await self.reader.may_read(found, self.with_tags) if found else ()
+        return [each for each, readable in zip(found, allowed, strict=True) if readable]

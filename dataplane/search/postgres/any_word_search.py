@@ -1,0 +1,87 @@
+"""Finds and ranks the documents that contain any word of a query.
+
+Word weights are computed only from documents that the caller may read. Otherwise the ranking would leak information
+about other documents.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from dataplane.metadata.database.arrays import TextArray
+from dataplane.metadata.database.tables import statement
+from dataplane.metadata.listings.key_ranges import Ranges
+from dataplane.search.model.compiled_query import CompiledTerm
+from dataplane.search.model.word_weights import SHOWN, WEIGHTS, groups_of, telling, two_of
+from dataplane.search.postgres.document_search import COUNT, NEWEST, UNPACKED, DocumentSearch, Match, Matches, rank_by
+from dataplane.search.postgres.word_filter import WordFilter
+
+ENOUGH: Final = 100
+"""The number of documents with two query words that suffices in a large index. With fewer, one word is a match."""
+LONGER: Final = 0.4
+"""The exponent of the length penalty: 0 ignores a document's length, and 1 divides its rank by its number of words."""
+
+_WEIGHED: Final = " + ".join(f"%(weight{place})s::float8 * {rank_by(f'group{place}')}" for place in range(len(WEIGHTS)))
+ANY_WORD: Final = f"({_WEIGHED}) / power(length(words), {LONGER}::float8)"
+
+HAVING = statement(
+    f"""
+    WITH newest AS MATERIALIZED (SELECT {UNPACKED} AS words FROM ({NEWEST} LIMIT %(sampled)s::bigint) found),
+    asked AS MATERIALIZED (
+        SELECT %(readable)s::text::tsquery && term::tsquery AS query, place
+        FROM unnest(%(terms)s::text[]) WITH ORDINALITY AS t (term, place)
+    )
+    SELECT count(*) FILTER (WHERE ts_match_vq(words, query)), count(*)
+    FROM asked CROSS JOIN newest GROUP BY place ORDER BY place
+    """
+)
+"""Counts, for each term, how many of the newest documents contain it and how many were sampled."""
+
+
+class AnyWordSearch(DocumentSearch):
+    """A search with `any_word`. Call `among_readable` first, because `to_judge` uses the weights that it computes."""
+
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self._rank = ANY_WORD
+        self._weigh([int(term.is_stop_word) for term in self._text.terms], 1)
+
+    async def among_readable(self, ranges: Ranges) -> Matches:
+        terms, bounds = self._text.terms, self._bounds
+        where = self._where(ranges)
+        queries = TextArray([term.exact for term in terms])
+        having = await self._read(HAVING, {**where, "terms": queries}) if ranges else []
+        if not having:
+            return Matches([], cut=False)
+        sampled = having[0][1]
+        # Words such as "what" are rare in some collections, but say nothing about the question.
+        counts = [sampled if term.is_stop_word else count for term, (count, _) in zip(terms, having, strict=True)]
+        self._weigh(counts, sampled)
+        [(documents,)] = await self._read(COUNT, where)
+        kept = telling(terms, counts, sampled, bounds.ranked / max(1, documents))
+        found: dict[str, Match] = {}
+        is_large = documents >= bounds.judged
+        is_common = is_large and min(counts) >= bounds.common
+        if is_large and len(kept) > 1:
+            self._find(kept)
+            self._words.candidates += f" & ({two_of([term.anywhere for term in kept])})"
+            found = await self._having(ranges)
+        self._find(kept)
+        if len(found) < ENOUGH:
+            found |= await self._having(ranges, of_newest=is_common)
+        self.shown = tuple(telling(terms, counts, sampled, SHOWN))
+        return Matches([*found.values()], is_common or len(found) >= bounds.ranked or len(kept) < len(terms))
+
+    async def _having(self, ranges: Ranges, *, of_newest: bool = False) -> dict[str, Match]:
+        return {match.key: match for match in await self._best(self._where(ranges), of_newest=of_newest)}
+
+    def _find(self, terms: Sequence[CompiledTerm]) -> None:
+        self._words = WordFilter(self._index, replace(self._text, required=(tuple(terms),)))
+
+    def _weigh(self, counts: Sequence[int], sampled: int) -> None:
+        # Two words with the same stem count once.
+        ranked = dict(zip((term.ranked for term in self._text.terms), counts, strict=True))
+        for place, group in enumerate(groups_of([*ranked], [*ranked.values()], sampled)):
+            self._parameters |= {f"group{place}": group.query, f"weight{place}": group.weight}

@@ -1,0 +1,259 @@
+"""Finds the documents of a text index that match a text query, within key ranges.
+
+For a common word only the newest documents are ranked, and their selection must not leak information about documents
+that the caller may not read. There are therefore two kinds of query. In fully readable ranges, the newest matches are
+ranked. In other ranges, all matches among the newest documents are ranked, however many there are.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any, Final, NamedTuple
+
+from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.tables import INDEX_DOCUMENT, OBJECT_VERSION, Statement, statement
+from dataplane.metadata.listings.key_ranges import ALL_KEYS, Ranges
+from dataplane.metadata.listings.range_sql import IN_RANGES, range_parameters
+from dataplane.search.model.compiled_query import CompiledQuery
+from dataplane.search.model.filters import EVERYTHING, Filter
+from dataplane.search.postgres.document_labels import FOREIGN, mark_query, places_query
+from dataplane.search.postgres.index_rows import TextIndex
+from dataplane.search.postgres.object_filters import FilterSql
+from dataplane.search.postgres.word_filter import OF_GENERATION, OVERFLOW_KEYS, WordFilter, tsquery
+from dataplane.telemetry.metrics import DATABASE_LIST
+
+
+class Bounds(NamedTuple):
+    """The limits on how much one search examines."""
+
+    compared: int = 100_000
+    """The maximum number of objects examined by a search without text."""
+    ranked: int = 1_000
+    """The maximum number of matches ranked in fully readable ranges. If there are more, the newest are ranked."""
+    judged: int = 20_000
+    """The maximum number of documents examined if each needs an access check, or if the words are common."""
+    sampled: int = 500
+    """The number of newest documents that are sampled to decide whether the words are common."""
+    common: int = 25
+    """The number of sampled matches that makes the words common.
+
+    Finding all their matches would take a second in a million documents.
+    """
+
+
+BOUNDS: Final = Bounds()
+
+_COLUMNS: Final = "key, written, words, passages, has_overflow"
+NEWEST: Final = f"""
+    SELECT {_COLUMNS} FROM {INDEX_DOCUMENT}
+    WHERE {OF_GENERATION} AND {IN_RANGES}
+        AND (%(marked)s::text = '' OR ts_match_vq(words, %(marked)s::text::tsquery))
+    ORDER BY written DESC, key
+    """
+
+UNPACKED: Final = "setweight(words, 'D', '{}'::text[])"
+"""A no-op on `words` that makes PostgreSQL decompress the vector once instead of for every use."""
+
+
+def rank_by(parameter: str, normalization: int = 0) -> str:
+    """Return SQL for the rank by a tsquery. A stem counts as much as a word, and the key twice as much as the text."""
+    return f"ts_rank('{{0.1, 0.1, 0.2, 0.2}}'::float4[], words, {tsquery(parameter)}, {normalization})"
+
+
+ALL_WORDS: Final = f"{rank_by('text', 1)} + {rank_by('lexemes', 1)}"
+"""The SQL for a document's rank.
+
+PostgreSQL ranks a conjunction by how close its words are, and a disjunction by how often they occur.
+"""
+_ALL_WORDS_IN_FORMAT_1: Final = rank_by("text", 1)
+"""The SQL for the rank in format 1. Page tokens hold a rank, so it must match on nodes that only know that format."""
+
+# The function, unlike the operator, cannot use the index: documents are read from the newest on, until enough fit.
+_NEWEST_CANDIDATES: Final = f"""
+    ({NEWEST} LIMIT %(judged)s::bigint) d
+    WHERE (
+        ts_match_vq(words, {tsquery("wanted")})
+        OR (has_overflow AND key IN ({OVERFLOW_KEYS}) AND ts_match_vq(words, {tsquery("scope")}))
+    )
+    """
+# The labels of places are in `wanted` too, so one index of the database finds and narrows at once.
+_ALL_CANDIDATES: Final = f"""
+    (
+        SELECT {_COLUMNS} FROM {INDEX_DOCUMENT} WHERE words @@ %(wanted)s::text::tsquery
+        UNION ALL
+        SELECT found.* FROM ({OVERFLOW_KEYS}) o JOIN LATERAL (
+            SELECT {_COLUMNS} FROM {INDEX_DOCUMENT} WHERE {OF_GENERATION} AND key = o.key LIMIT 1
+        ) found ON ts_match_vq(words, {tsquery("scope")}) AND NOT ts_match_vq(words, {tsquery("wanted")})
+    ) d
+    WHERE {IN_RANGES}
+    """
+
+
+def best_statement(fits: str, *, of_newest: bool, rank: str = ALL_WORDS) -> Statement:
+    """Build the query that ranks matches. `fits` is a condition on the document `d`, and `rank` scores its `words`."""
+    return statement(
+        f"""
+        SELECT rank::text, key, written FROM (
+            SELECT key, written, {rank} AS rank FROM (
+                SELECT key, written, {UNPACKED} AS words FROM (
+                    SELECT key, written, words FROM {_NEWEST_CANDIDATES if of_newest else _ALL_CANDIDATES} AND {fits}
+                    ORDER BY written DESC, key LIMIT %(ranked)s::bigint
+                ) newest OFFSET 0
+            ) found OFFSET 0
+        ) compared
+        ORDER BY compared.rank DESC, key
+        """
+    )
+
+
+SAMPLE = statement(
+    f"""
+    SELECT count(*) FROM ({NEWEST} LIMIT %(sampled)s::bigint) newest
+    WHERE ts_match_vq(words, {tsquery("anywhere")})
+    """
+)
+
+COUNT = statement(
+    f"""
+    SELECT count(*) FROM (
+        SELECT FROM unnest(%(starts)s::text[], %(stops)s::text[]) AS r (start, stop)
+        JOIN LATERAL (
+            SELECT FROM {INDEX_DOCUMENT}
+            WHERE {OF_GENERATION} AND key >= start AND key < stop LIMIT %(judged)s::bigint
+        ) found ON true
+        LIMIT %(judged)s::bigint
+    ) counted
+    """
+)
+
+COUNT_MARKED = statement(
+    f"""
+    SELECT count(*) FROM (
+        SELECT FROM {INDEX_DOCUMENT} WHERE words @@ %(marked)s::text::tsquery AND {IN_RANGES} LIMIT %(judged)s::bigint
+    ) counted
+    """
+)
+
+
+class Match(NamedTuple):
+    rank: str
+    """The rank in PostgreSQL's text form. Higher is better."""
+    key: str
+    written: datetime
+
+    @property
+    def place(self) -> str:
+        """The match's position in the ranking, encoded for `order_of`."""
+        return f"{self.rank} {self.key}"
+
+
+def order_of(place: str) -> tuple[float, str]:
+    """Return the sort key for a `Match.place`: by descending rank, then by key."""
+    rank, _, key = place.partition(" ")
+    return -float(rank), key
+
+
+class Matches(NamedTuple):
+    found: list[Match]
+    cut: bool
+    """Whether matches may be missing, because only the newest of very many were ranked."""
+
+
+class DocumentSearch:
+    """A text search in one index, limited to objects that match `wanted` and `suffix`. Raises `InvalidArgument`."""
+
+    def __init__(
+        self,
+        reads: Reads,
+        index: TextIndex,
+        text: CompiledQuery,
+        bounds: Bounds,
+        *,
+        wanted: Filter = EVERYTHING,
+        suffix: str = "",
+    ) -> None:
+        self._reads = reads
+        self._index = index
+        self._text = text
+        self._rank = _ALL_WORDS_IN_FORMAT_1 if index.format == 1 else ALL_WORDS
+        self.shown = text.terms
+        self._words = WordFilter(index, text)
+        self._bounds = bounds
+        self._parameters: dict[str, Any] = {"index_id": index.id, "generation": index.generation}
+        self._fits = "true"
+        if suffix:
+            self._fits = "right(key, length(%(suffix)s::text)) = %(suffix)s::text"
+            self._parameters["suffix"] = suffix
+        if wanted != EVERYTHING:
+            filtered = FilterSql(wanted)
+            self._parameters |= {**filtered.parameters, "bucket_id": index.bucket_id}
+            self._fits += f"""
+                AND (
+                    SELECT {filtered.condition} FROM {OBJECT_VERSION} o
+                    WHERE o.bucket_id = %(bucket_id)s::bigint AND o.is_current
+                        AND o.key = d.key AND o.created = d.written
+                    LIMIT 1
+                )
+                """
+
+    async def among_readable(self, ranges: Ranges) -> Matches:
+        """Return the matches in key ranges that the caller may read, excluding objects of other owners."""
+        if not ranges:
+            return Matches([], cut=False)
+        where = self._where(ranges)
+        # What decides is what the caller may know: another answer would tell of other documents.
+        is_common = (ranges == ALL_KEYS or await self._are_many(where)) and await self._is_common(where)
+        found = await self._best(where, of_newest=is_common)
+        is_cut = len(found) >= self._bounds.ranked or (is_common and await self._are_many(where))
+        return Matches(found, is_cut)
+
+    async def to_judge(self, ranges: Ranges, mark: str = "") -> Matches:
+        """Return matches that each need an access check. With `mark`, search only the objects that have that mark."""
+        if not ranges:
+            return Matches([], cut=False)
+        marked = self._marked(mark) if mark else ""
+        where = self._where(ranges, marked)
+        where |= {"marked": marked, "ranked": self._bounds.judged}
+        [(count,)] = await self._read(COUNT_MARKED if mark else COUNT, where)
+        if not count:
+            return Matches([], cut=False)
+        is_cut = count >= self._bounds.judged
+        return Matches(await self._best(where, of_newest=is_cut), is_cut)
+
+    async def _best(self, where: Mapping[str, Any], *, of_newest: bool) -> list[Match]:
+        query = best_statement(f"{self._fits} AND {self._words.condition}", of_newest=of_newest, rank=self._rank)
+        return [Match(*row) for row in await self._read(query, where)]
+
+    async def _are_many(self, where: Mapping[str, Any]) -> bool:
+        """Return whether the ranges contain at least `Bounds.judged` documents."""
+        [(count,)] = await self._read(COUNT, where)
+        return bool(count >= self._bounds.judged)
+
+    async def _is_common(self, where: Mapping[str, Any]) -> bool:
+        [(count,)] = await self._read(SAMPLE, where)
+        return bool(count >= self._bounds.common)
+
+    def _marked(self, mark: str) -> str:
+        return mark_query(self._index.id, self._index.generation, mark)
+
+    def _where(self, ranges: Ranges, marked: str = "") -> dict[str, Any]:
+        """Return the query parameters. `marked` selects documents by mark; by default, foreign objects are excluded."""
+        condition = marked or f"!{self._marked(FOREIGN)}"
+        places = places_query(self._index.id, self._index.generation, ranges)
+        return {
+            **self._parameters,
+            **self._words.parameters,
+            "scope": f"{places} & {condition}",
+            "wanted": f"{places} & {condition} & {self._words.candidates}",
+            "anywhere": f"{condition} & {self._text.anywhere}",
+            "text": self._text.exact,
+            "lexemes": self._text.any_lexeme,
+            "readable": condition,
+            "marked": "",
+            **self._bounds._asdict(),
+            **range_parameters(ranges),
+        }
+
+    async def _read(self, query: bytes, parameters: Mapping[str, Any]) -> list[Any]:
+        return await self._reads.read(query, dict(parameters), timed_as=DATABASE_LIST)

@@ -1,0 +1,71 @@
+"""The stored text from which the snippet of a hit is cut: a short document, or the best passage of a long one."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from dataplane.contracts.values import ObjectVersion
+from dataplane.metadata.database.arrays import TextArray, TimeArray
+from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.tables import INDEX_DOCUMENT, INDEX_PASSAGE, statement
+from dataplane.search.model.compiled_query import CompiledTerm, all_of, any_of
+from dataplane.search.model.snippets import SNIPPET
+from dataplane.search.postgres.index_rows import TextIndex
+from dataplane.search.postgres.word_filter import OF_GENERATION, tsquery
+
+_PASSAGES = f"""
+    SELECT number, body FROM {INDEX_PASSAGE} p
+    WHERE {OF_GENERATION} AND p.key = d.key AND p.written = d.written AND p.body IS NOT NULL
+    """
+
+# If no passage has a term, as when only the key matches, the snippet is the beginning of the text.
+_OWN_BODY = f"CASE WHEN d.passages > 0 AND %(has_passages)s::bool THEN left(d.body, {8 * SNIPPET}) ELSE d.body END"
+
+# Rows must have the time of the hit: nobody has judged whether the caller may read another version. A branch of the
+# union runs only if those before it have found nothing.
+EXCERPTS = statement(
+    f"""
+    SELECT d.key, coalesce(best.body, {_OWN_BODY}), coalesce(best.number, 0), d.detail
+    FROM unnest(%(keys)s::text[], %(written)s::timestamptz[]) AS hit (key, written)
+    JOIN LATERAL (
+        SELECT key, written, body, detail, passages FROM {INDEX_DOCUMENT}
+        WHERE {OF_GENERATION} AND key = hit.key AND written = hit.written AND body IS NOT NULL LIMIT 1
+    ) d ON true
+    LEFT JOIN LATERAL (
+        SELECT * FROM (
+            ({_PASSAGES} AND ts_match_vq(words, {tsquery("all")}) ORDER BY number LIMIT 1)
+            UNION ALL
+            (
+                {_PASSAGES} AND ts_match_vq(words, {tsquery("any")})
+                ORDER BY ts_rank('{{0.1, 0.1, 0.1, 0.1}}'::float4[], words, {tsquery("any")}) DESC, number LIMIT 1
+            )
+        ) found
+        WHERE d.passages > 0 AND %(has_passages)s::bool LIMIT 1
+    ) best ON true
+    """
+)
+
+
+class Excerpt(NamedTuple):
+    body: str
+    passage: int
+    detail: str | None
+    """What is missing from the indexed text of the document."""
+
+
+async def read_excerpts(
+    reads: Reads, index: TextIndex, hits: Sequence[ObjectVersion], terms: Sequence[CompiledTerm]
+) -> dict[str, Excerpt]:
+    """Return an excerpt for each hit that has text: the first passage with all terms, or else the best with some."""
+    telling = [term for term in terms if not term.is_stop_word] or terms
+    parameters = {
+        "index_id": index.id,
+        "generation": index.generation,
+        "has_passages": index.format > 1,
+        "keys": TextArray([hit.key for hit in hits]),
+        "written": TimeArray([hit.last_modified for hit in hits]),
+        "all": all_of(term.in_passages[0] for term in terms),
+        "any": any_of(term.in_passages[0] for term in telling),
+    }
+    return {key: Excerpt(*rest) for key, *rest in await reads.read(EXCERPTS, parameters)}

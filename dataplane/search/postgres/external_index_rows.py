@@ -1,0 +1,58 @@
+"""Database queries for documents whose words are stored in an external search engine."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Final
+
+from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.tables import INDEX_DOCUMENT, statement
+from dataplane.metadata.listings.key_ranges import Ranges
+from dataplane.metadata.listings.range_sql import range_parameters
+from dataplane.search.postgres.document_labels import mark_query
+from dataplane.search.postgres.document_search import NEWEST
+from dataplane.search.postgres.index_rows import TextIndex
+
+ELSEWHERE: Final = "~"
+"""The label mark of a document whose words are stored externally (see `document_labels`)."""
+
+# All documents of a generation are alike.
+FIRST = statement(
+    f"""
+    SELECT ts_match_vq(words, %(marked)s::text::tsquery) FROM {INDEX_DOCUMENT}
+    WHERE index_id = %(index_id)s::bigint AND generation = %(generation)s::bigint ORDER BY key LIMIT 1
+    """
+)
+
+NOW = statement("SELECT (extract(epoch FROM clock_timestamp()) * 1000)::bigint")
+
+OLDER = statement(f"SELECT written FROM ({NEWEST} OFFSET %(judged)s::bigint LIMIT 1) older")
+
+
+async def are_elsewhere(reads: Reads, index_id: int, generation: int) -> bool:
+    """Return whether the generation's words are stored outside the database."""
+    asked = {"index_id": index_id, "generation": generation, "marked": mark_query(index_id, generation, ELSEWHERE)}
+    rows = await reads.read(FIRST, asked)
+    return bool(rows and rows[0][0])
+
+
+async def clock(reads: Reads) -> int:
+    """Return the database's current time in milliseconds since the epoch. All nodes share this clock."""
+    [(now,)] = await reads.read(NOW, {})
+    return int(now)
+
+
+async def newest_but(reads: Reads, index: TextIndex, ranges: Ranges, mark: str, count: int) -> datetime | None:
+    """Return the write time of the newest document after skipping `count`, or None if there is none.
+
+    With `mark`, only documents with that mark are considered.
+    """
+    asked = {
+        "index_id": index.id,
+        "generation": index.generation,
+        "marked": mark_query(index.id, index.generation, mark) if mark else "",
+        "judged": count,
+        **range_parameters(ranges),
+    }
+    rows = await reads.read(OLDER, asked)
+    return rows[0][0] if rows else None

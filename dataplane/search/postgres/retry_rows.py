@@ -1,0 +1,79 @@
+"""Schedules retries for the documents that the indexer could not read."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import TYPE_CHECKING, Final
+
+from dataplane.metadata.database.arrays import Int8Array, TextArray, TimeArray
+from dataplane.metadata.database.pool import Connection, MetadataPool
+from dataplane.metadata.database.tables import TEXT_INDEX, statement
+from dataplane.metadata.models.text_index import IndexRetryRow
+
+if TYPE_CHECKING:
+    from dataplane.search.postgres.index_rows import TextIndex
+
+INDEX_RETRY: Final = IndexRetryRow._meta.db_table
+FIRST_SECONDS: Final = 30
+FACTOR: Final = 4
+MOST_SECONDS: Final = 6 * 3600
+TRIES: Final = 8
+"""The maximum number of attempts, which span about a day.
+
+After that, the object is read again only if it changes or the index is rebuilt.
+"""
+
+# After the last try nothing is due any more: the row keeps the count until the document changes, is read or is gone.
+FAILED = statement(
+    f"""
+    INSERT INTO {INDEX_RETRY} AS r (index_id, key, written, tries, due)
+    SELECT %(index_id)s::bigint, key, written, 1, clock_timestamp() + interval '{FIRST_SECONDS} seconds'
+    FROM unnest(%(keys)s::text[], %(written)s::timestamptz[]) AS n (key, written)
+    ON CONFLICT (index_id, key) DO UPDATE SET
+        written = excluded.written,
+        tries = CASE WHEN r.written = excluded.written THEN r.tries + 1 ELSE 1 END,
+        due = CASE WHEN r.written <> excluded.written THEN excluded.due WHEN r.tries + 1 < {TRIES} THEN
+            clock_timestamp() + least({FIRST_SECONDS} * {FACTOR}.0 ^ r.tries, {MOST_SECONDS}) * interval '1 second' END
+    """
+)
+
+DONE = statement(f"DELETE FROM {INDEX_RETRY} WHERE index_id = %(index_id)s::bigint AND key = ANY (%(keys)s::text[])")
+
+DUE = statement(
+    f"""
+    SELECT t.bucket_id, r.key FROM {INDEX_RETRY} r JOIN {TEXT_INDEX} t ON t.id = r.index_id
+    WHERE r.due <= clock_timestamp() AND t.bucket_id = ANY (%(bucket_ids)s::bigint[])
+    ORDER BY r.due LIMIT %(limit)s::bigint
+    """
+)
+
+ANY_DUE = statement(f"SELECT EXISTS (SELECT FROM {INDEX_RETRY} WHERE due <= clock_timestamp())")
+
+FORGET_TRIES = statement(
+    f"DELETE FROM {INDEX_RETRY} r WHERE NOT EXISTS (SELECT FROM {TEXT_INDEX} t WHERE t.id = r.index_id)"
+)
+
+
+async def note_tries(
+    connection: Connection, index: TextIndex, failed: Mapping[str, datetime], done: Sequence[str]
+) -> None:
+    """Schedule a retry for each `failed` key, and clear the retries of the `done` keys."""
+    if done:
+        await connection.execute(DONE, {"index_id": index.id, "keys": TextArray(done)})
+    if failed:
+        written = TimeArray([*failed.values()])
+        await connection.execute(FAILED, {"index_id": index.id, "keys": TextArray([*failed]), "written": written})
+
+
+async def are_due(pool: MetadataPool) -> bool:
+    [(found,)] = await pool.read(ANY_DUE, {})
+    return bool(found)
+
+
+async def due_keys(pool: MetadataPool, bucket_ids: Sequence[int], *, limit: int) -> dict[int, list[str]]:
+    """Return up to `limit` keys that are due for a retry, by bucket ID."""
+    keys: dict[int, list[str]] = {}
+    for bucket_id, key in await pool.read(DUE, {"bucket_ids": Int8Array(bucket_ids), "limit": limit}):
+        keys.setdefault(bucket_id, []).append(key)
+    return keys

@@ -1,0 +1,232 @@
+"""Returns pages of the objects in a bucket that match a query and that the caller may read.
+
+Without a text, a page ends when it is full, at the last object, or at the limit on examined objects. In the last case
+it is marked `incomplete` and has a continuation token.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Final
+
+from dataplane.contracts.values import BucketRecord, ObjectVersion
+from dataplane.errors import IndexNotReady, InvalidArgument, NoTextIndex
+from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.listings.key_ranges import common, without
+from dataplane.search import notices
+from dataplane.search.backend import DatabaseWords, WordSearch, WordStore
+from dataplane.search.facets import COUNTED, facets_document
+from dataplane.search.fence import Fence
+from dataplane.search.hit_texts import HitTexts, TextReader
+from dataplane.search.index_report import Reporter
+from dataplane.search.model.object_fields import described
+from dataplane.search.model.text_query import TextQuery
+from dataplane.search.names import names_of
+from dataplane.search.notices import Notice
+from dataplane.search.page_token import PageTokens
+from dataplane.search.paging import MayRead, Reader, Walk
+from dataplane.search.postgres.document_labels import FOREIGN, WITH_ACL
+from dataplane.search.postgres.document_search import BOUNDS, Bounds, Match, order_of
+from dataplane.search.postgres.index_rows import IndexRows, TextIndex
+from dataplane.search.postgres.object_search import RowSearch
+from dataplane.search.postgres.ordered_search import Order, OrderedSearch
+from dataplane.search.query import Query
+
+_RANKING: Final = re.compile(r"[a-z]+\|")
+"""Matches the language prefix of a ranked hit's position. Ranks from different analyses cannot be compared."""
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    hits: Sequence[ObjectVersion]
+    next_token: str | None
+    """The token for the next page, or None if this is the last."""
+    incomplete: bool
+    """Whether there may be more hits although the page is not full."""
+    with_tags: bool
+    snippets: dict[str, str] = field(default_factory=dict)
+    """The snippet of each hit, by key."""
+    facets: dict[str, Any] | None = None
+    """The facet counts, which only the first page has."""
+    names_only: bool = False
+    """Whether the text was searched in names only, not in contents."""
+    notices: Sequence[Notice] = ()
+    partial: dict[str, str] = field(default_factory=dict)
+    """A description of the missing text of each partly indexed hit, by key."""
+    word_forms: set[str] = field(default_factory=set)
+    """The folded words of the snippets that match only by their stem."""
+
+    def document(self) -> dict[str, Any]:
+        hits = [described(version, with_tags=self.with_tags) for version in self.hits]
+        for hit in hits:
+            if hit["key"] in self.snippets:
+                hit["snippet"] = self.snippets[hit["key"]]
+            if hit["key"] in self.partial:
+                hit["partial"] = self.partial[hit["key"]]
+        page: dict[str, Any] = {"hits": hits, "next_token": self.next_token, "incomplete": self.incomplete}
+        if self.names_only:
+            page["names_only"] = True
+        if self.word_forms:
+            page["word_forms"] = sorted(self.word_forms)
+        if self.notices:
+            page["notices"] = [notice._asdict() for notice in self.notices]
+        return page if self.facets is None else {**page, "facets": self.facets}
+
+
+class Searches:
+    """The search service, one per process. `secret` signs page tokens and must be the same across the region."""
+
+    def __init__(
+        self,
+        pool: MetadataPool,
+        secret: str,
+        *,
+        bounds: Bounds = BOUNDS,
+        reads: Reads | None = None,
+        words: WordStore | None = None,
+    ) -> None:
+        self._reads = reads or pool
+        self._words = words or DatabaseWords(pool)
+        self.indexes = IndexRows(pool)
+        self.fence = Fence(pool)
+        self.texts = TextReader(pool)
+        self._tokens = PageTokens(secret)
+        self._bounds = bounds
+
+    async def page(self, bucket: BucketRecord, query: Query, reader: Reader) -> Page:
+        """Return one page of hits. Raises `InvalidArgument`, `NoTextIndex` or `IndexNotReady`."""
+        bound_to = [reader.name, bucket.id, *query.asked]
+        place = self._tokens.read(query.token, bound_to) if query.token else ""
+        rows = RowSearch(self._reads, bucket.id, query.filter, suffix=query.suffix)
+        walk = Walk(rows, reader, query.limit, query.tells_of_tags, self._bounds.compared)
+        if query.text is not None:
+            page = await self._text_page(bucket, query, query.text, walk, place)
+        else:
+            page = await self._filtered_page(bucket, query, walk, place)
+        if page.next_token is None:
+            return page
+        return replace(page, next_token=self._tokens.write(page.next_token, bound_to))
+
+    async def _filtered_page(self, bucket: BucketRecord, query: Query, walk: Walk, place: str) -> Page:
+        """Return a page of a search without text. Its `next_token` is still the unsigned position."""
+        if query.order_by:
+            index = await self._ready_index(bucket, query)
+            order = _order(index, query.order_by, descending=query.descending)
+            found = await walk.by_field(OrderedSearch(self._reads, index, order, query.filter, query.suffix), place)
+        else:
+            found = await walk.by_key(place)
+        facets = None
+        if query.facets and not query.token:
+            counted = await replace(walk, limit=COUNTED + 1).by_key("")
+            facets = facets_document(counted.hits, query.facets, complete=counted.place is None)
+        return Page(found.hits, found.place, found.incomplete, walk.with_tags, facets=facets)
+
+    async def _text_page(self, bucket: BucketRecord, query: Query, text: TextQuery, walk: Walk, place: str) -> Page:
+        """Return a page of a text search. Its `next_token` is still the unsigned position."""
+        index = await self.indexes.of_bucket(bucket.id)
+        names = names_of(self._reads, bucket, index, query, listed=walk.reader.listed, place=place)
+        texts = HitTexts({}, {}, set())
+        matches: list[Match] = []
+        cut = False
+        said: list[Notice] = []
+        if names.only:
+            found = await names.walk(walk, matches, place)
+        else:
+            index = await self._ready_index(bucket, query)
+            place = _place_in(index, place)
+            bounds = self._bounds._replace(ranked=COUNTED) if query.facets else self._bounds
+            compiled = await self.texts.compile(index, text)
+            search = self._words.search(self._reads, index, compiled, bounds, wanted=query.filter, suffix=query.suffix)
+            matches, cut = await _matches(search, walk.reader)
+            found = await names.walk(walk, matches, place)
+            if _is_ranked(found.place):
+                found = found._replace(place=f"{_ranking(index)}{found.place}")
+            texts = await self.texts.of_hits(index, text, search.shown, found.hits)
+            if index.format == 1:
+                cut, said = True, [notices.outdated_index(bucket.name)]
+        facets = None
+        if query.facets and not query.token:
+            counted = await names.walk(replace(walk, limit=COUNTED + 1), matches, "")
+            complete = counted.place is None and not counted.incomplete and not cut
+            facets = facets_document(counted.hits, query.facets, complete=complete)
+        incomplete = found.incomplete or (cut and found.place is None)
+        said += names.notices(found)
+        page = Page(found.hits, found.place, incomplete, walk.with_tags, texts.snippets, facets, names.only, said)
+        return replace(page, partial=texts.partial, word_forms=texts.word_forms)
+
+    async def index(self, bucket: BucketRecord) -> TextIndex:
+        """Return the bucket's index. Raises `NoTextIndex` if it has none."""
+        index = await self.indexes.of_bucket(bucket.id)
+        if index is None:
+            raise NoTextIndex(bucket.name)
+        return index
+
+    async def text_index(self, bucket: BucketRecord) -> TextIndex:
+        """Return the bucket's full-text index. Raises `NoTextIndex` if it has none, or one with only fields."""
+        index = await self.index(bucket)
+        if index.definition.fields_only:
+            raise NoTextIndex(bucket.name, has_fields=True)
+        return index
+
+    def report(self, index: TextIndex, may_read: MayRead) -> Reporter:
+        """Return the report on the readable files whose text the index lacks."""
+        return Reporter(self._reads, index, may_read, self._bounds.judged)
+
+    async def _ready_index(self, bucket: BucketRecord, query: Query) -> TextIndex:
+        is_fresh = query.fresh or query.after is not None
+        if is_fresh:
+            await self.fence.wait(None if query.fresh else query.after)
+        index = await (self.index if query.text is None else self.text_index)(bucket)
+        if is_fresh:
+            index = await self.fence.whole(index)
+        if not index.generation:
+            raise IndexNotReady(f"The text index of {bucket.name!r} is still being built. Try again later.")
+        return index
+
+
+async def _matches(search: WordSearch, reader: Reader) -> tuple[list[Match], bool]:
+    """Return the matches that the caller might be allowed to read, best first, and whether there may be more."""
+    listed, scope = reader.listed, reader.scope
+    sure = common(listed, scope.sure)
+    parts = [
+        await search.among_readable(sure),
+        await search.to_judge(without(common(listed, scope.perhaps), sure)),
+        await search.to_judge(listed, FOREIGN),
+        await search.to_judge(without(listed, scope.possible), WITH_ACL),
+    ]
+    found = {match.key: match for part in parts for match in part.found}
+    return sorted(found.values(), key=lambda match: order_of(match.place)), any(part.cut for part in parts)
+
+
+def _ranking(index: TextIndex) -> str:
+    return "" if index.format == 1 else f"{index.language}|"
+
+
+def _is_ranked(place: str | None) -> bool:
+    return bool(place and place[0].isdigit())
+
+
+def _place_in(index: TextIndex, place: str) -> str:
+    """Return the place without its ranking. Raises `InvalidArgument` if the index now ranks in another way."""
+    ranking = match[0] if (match := _RANKING.match(place)) else ""
+    place = place.removeprefix(ranking)
+    if _is_ranked(place) and ranking != _ranking(index):
+        raise InvalidArgument("token", "...", "the index has been rebuilt since the last page; begin without a token")
+    return place
+
+
+def _order(index: TextIndex, name: str, *, descending: bool) -> Order:
+    """Return the sort order for a field of the index.
+
+    Raises `InvalidArgument` for an unknown field, and `IndexNotReady` while the fields are being built.
+    """
+    names = [*index.definition.fields]
+    if name not in names:
+        known = f"it orders by {', '.join(names)}" if names else "it has no fields"
+        raise InvalidArgument("order_by", name[:64], f"the index of the bucket does not have it; {known}")
+    if index.generation < index.fields_since:
+        raise IndexNotReady("The fields of the index are still being built. Try again later.")
+    return Order(names.index(name) + 1, descending)

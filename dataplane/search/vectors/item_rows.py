@@ -1,0 +1,116 @@
+"""Stores, reads, deletes and lists vectors by key."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncIterator, Collection, Sequence
+from contextlib import asynccontextmanager
+from typing import Any
+
+from psycopg import errors as pg
+
+from dataplane.errors import NoSuchResource, Unavailable
+from dataplane.metadata.database.arrays import TextArray
+from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.tables import VECTOR_INDEX, VECTOR_ITEM, statement
+from dataplane.search.vectors.values import NewVector, Segment, Vector, VectorIndex, Wanted
+
+PUT = statement(
+    f"""
+    WITH held AS MATERIALIZED (
+        SELECT id FROM {VECTOR_INDEX} WHERE id = %(index_id)s::bigint AND bucket_id IS NOT NULL FOR KEY SHARE
+    ), written AS (
+        INSERT INTO {VECTOR_ITEM} (index_id, key, embedding, metadata, hidden)
+        SELECT held.id, new.key, new.embedding::vector::real[], new.metadata::jsonb, new.hidden::jsonb
+        FROM held, unnest(%(keys)s::text[], %(embeddings)s::text[], %(metadata)s::text[], %(hidden)s::text[])
+            AS new (key, embedding, metadata, hidden)
+        ON CONFLICT (index_id, key) DO UPDATE
+        SET embedding = excluded.embedding, metadata = excluded.metadata, hidden = excluded.hidden
+    )
+    SELECT id FROM held
+    """
+)
+GET = statement(
+    f"""
+    SELECT key, CASE WHEN %(embedding)s::bool THEN embedding END,
+        CASE WHEN %(metadata)s::bool THEN coalesce(hidden, '{{}}') || metadata END
+    FROM {VECTOR_ITEM} WHERE index_id = %(index_id)s::bigint AND key = ANY (%(keys)s::text[])
+    """
+)
+LIST = statement(
+    f"""
+    SELECT key, CASE WHEN %(embedding)s::bool THEN embedding END,
+        CASE WHEN %(metadata)s::bool THEN coalesce(hidden, '{{}}') || metadata END
+    FROM {VECTOR_ITEM}
+    WHERE index_id = %(index_id)s::bigint AND key > %(after)s::text
+        AND (%(segments)s::int = 1 OR mod(hashtext(key) & 2147483647, %(segments)s::int) = %(segment)s::int)
+    ORDER BY key LIMIT %(limit)s::bigint
+    """
+)
+DELETE = statement(f"DELETE FROM {VECTOR_ITEM} WHERE index_id = %(index_id)s::bigint AND key = ANY (%(keys)s::text[])")
+
+
+class VectorsUnavailable(Unavailable):
+    """The pgvector extension is not installed in the database."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "Vectors need pgvector: install it on the server of the regional database, and run CREATE EXTENSION vector "
+            "there."
+        )
+
+
+@asynccontextmanager
+async def needs_pgvector() -> AsyncIterator[None]:
+    try:
+        yield
+    except (pg.UndefinedObject, pg.UndefinedFunction) as error:
+        raise VectorsUnavailable from error
+
+
+class ItemRows:
+    """Database operations on the vectors of an index.
+
+    `put` raises `NoSuchResource` if the index was deleted concurrently, and `VectorsUnavailable` without pgvector.
+    """
+
+    def __init__(self, pool: MetadataPool) -> None:
+        self._pool = pool
+
+    async def put(self, index: VectorIndex, vectors: Collection[NewVector]) -> None:
+        """Insert or replace vectors atomically. Their keys must be distinct."""
+        ordered = sorted(vectors, key=lambda vector: vector.key)  # two that write the same ones never wait in a ring
+        new = {
+            "index_id": index.id,
+            "keys": TextArray([vector.key for vector in ordered]),
+            "embeddings": TextArray([vector.embedding for vector in ordered]),
+            "metadata": TextArray([json.dumps(vector.metadata) for vector in ordered]),
+            "hidden": TextArray([json.dumps(vector.hidden) if vector.hidden else None for vector in ordered]),
+        }
+        async with needs_pgvector():
+            if not await self._pool.fetch(PUT, new):
+                raise NoSuchResource("vector index", index.name)
+
+    async def get(self, index: VectorIndex, keys: Collection[str], wanted: Wanted) -> list[Vector]:
+        """Return the vectors that exist, in the order of `keys`."""
+        asked = {"index_id": index.id, "keys": TextArray(list(keys)), **_parts(wanted)}
+        found = {row[0]: _vector(row) for row in await self._pool.read(GET, asked)}
+        return [found[key] for key in dict.fromkeys(keys) if key in found]
+
+    async def list(
+        self, index: VectorIndex, wanted: Wanted, *, after: str, limit: int, segment: Segment
+    ) -> list[Vector]:
+        asked = {"index_id": index.id, "after": after, "limit": limit, **_parts(wanted)}
+        asked |= {"segments": segment.count, "segment": segment.number}
+        return [_vector(row) for row in await self._pool.read(LIST, asked)]
+
+    async def delete(self, index: VectorIndex, keys: Collection[str]) -> None:
+        await self._pool.execute(DELETE, {"index_id": index.id, "keys": TextArray(sorted(keys))})
+
+
+def _parts(wanted: Wanted) -> dict[str, Any]:
+    return {"embedding": wanted.embedding, "metadata": wanted.metadata}
+
+
+def _vector(row: Sequence[Any]) -> Vector:
+    return Vector(*row)

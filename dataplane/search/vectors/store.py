@@ -1,0 +1,19 @@
+"""Provides all operations on vector buckets, indexes and vectors over one connection pool."""
+
+from __future__ import annotations
+
+from dataplane.metadata.database.pool import MetadataPool
+from dataplane.search.vectors.bucket_rows import BucketRows
+from dataplane.search.vectors.item_rows import ItemRows
+from dataplane.search.vectors.nearest import find_nearest
+from dataplane.search.vectors.values import Nearest, Vector, VectorIndex
+
+
+class VectorStore:
+    def __init__(self, pool: MetadataPool) -> None:
+        self.pool = pool
+        self.buckets = BucketRows(pool)
+        self.items = ItemRows(pool)
+
+    async def nearest(self, index: VectorIndex, question: Nearest) -> list[Vector]:
+        return await find_nearest(self.pool, index, question)

@@ -1,0 +1,94 @@
+"""Chooses the erasure coding profile and candidate stores for a new blob, by availability and free space."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from dataplane.contracts.values import Profile, StoreRecord
+from dataplane.erasure.profile import candidate_profiles
+from dataplane.erasure.stripes import Stripes
+from dataplane.errors import QuorumNotReached, StorageFull
+from dataplane.placement.domains import domain_count, fullest_cell
+from dataplane.transport.base import ShardTransport
+
+
+@dataclass(frozen=True, slots=True)
+class WriteSettings:
+    """The settings for writing blobs."""
+
+    segment_bytes: int = 1 << 20
+    wanted_profile: Profile | None = None
+    """The region's configured erasure coding profile, or None to choose one from the profile ladder."""
+    floor_profile: Profile | None = None
+    """The minimum profile. Writes that would tolerate fewer lost shards are rejected."""
+    max_bytes_in_flight: int = 48 << 20
+    """The process-wide memory limit for segments being written, including their encrypted and encoded copies."""
+    straggler_grace_seconds: float = 1.0
+    """The time to wait for the remaining shards once the quorum is reached."""
+
+
+async def choose_stores(
+    transport: ShardTransport, size: int | None, settings: WriteSettings, wanted: Profile | None = None
+) -> tuple[list[StoreRecord], Profile]:
+    """Return the eligible stores and the profile for a blob of `size` bytes, which is None if unknown.
+
+    The result is the best profile for which enough stores are available and have space. The bucket's profile `wanted`
+    takes precedence over the region's. With two or more failure domains, a profile without parity is used only if it is
+    requested. Raises `StorageFull` or `QuorumNotReached`.
+    """
+    live = await transport.writable(0)
+    profiles = fitting_profiles(live, floor=settings.floor_profile, wanted=wanted or settings.wanted_profile)
+    for profile in profiles:
+        roomy = await transport.writable(shard_bytes(size, profile, settings))
+        if domain_count(roomy) >= profile.shards:
+            return roomy, profile
+    if profiles:
+        raise StorageFull(settings.segment_bytes if size is None else size)
+    raise _too_few(live, settings.floor_profile)
+
+
+def fitting_profiles(
+    stores: Sequence[StoreRecord], *, floor: Profile | None = None, wanted: Profile | None = None
+) -> list[Profile]:
+    """Return the profiles that these stores can support, best first.
+
+    If the nodes span several cells, profiles that survive the loss of any one cell come first. With two cells of three
+    nodes each, 2+2 does and 4+2 does not. The explicitly configured profile `wanted` is exempt from this rule.
+    """
+    domains = domain_count(stores)
+    fitting = [
+        profile
+        for profile in candidate_profiles(floor=floor, wanted=wanted)
+        if profile.shards <= domains and (profile.m > 0 or domains == 1 or profile == wanted)
+    ]
+    return sorted(fitting, key=lambda profile: profile != wanted and fullest_cell(stores, profile.shards) > profile.m)
+
+
+def better_profiles(present: Profile, fitting: Sequence[Profile], domains: int) -> list[Profile]:
+    """Return the profiles to which a blob may be re-encoded from `present`, best first, or [] to leave it as is.
+
+    `fitting` is the result of `fitting_profiles` for a new blob. Re-encoding never reduces parity. If there are
+    currently too few failure domains for `present`, the blob waits for them to return.
+    """
+    if present in fitting:
+        return [profile for profile in fitting[: fitting.index(present)] if profile.m >= present.m]
+    if present.shards > domains:
+        return []
+    return [profile for profile in fitting if profile.m > present.m or (profile.m, profile) == (present.m, fitting[0])]
+
+
+def shard_bytes(size: int | None, profile: Profile, settings: WriteSettings) -> int:
+    """Return the length of each shard file of a blob. If `size` is None, assume one segment."""
+    plain = settings.segment_bytes if size is None else size
+    return Stripes(plain, settings.segment_bytes, profile, sealed=True).shard_bytes
+
+
+def _too_few(stores: Sequence[StoreRecord], floor: Profile | None) -> QuorumNotReached:
+    if floor is None:
+        return QuorumNotReached(0, 1, "no store of this node is available; the log has the reason for each")
+    return QuorumNotReached(
+        len(stores),
+        floor.shards,
+        f"MIN_PROFILE is {floor} and {len(stores)} stores are available; bring stores back or lower it",
+    )

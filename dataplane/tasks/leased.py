@@ -1,0 +1,122 @@
+"""Runs work under a lease, which it acquires, renews and releases.
+
+If the lease is lost, the work is stopped before another holder can start.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Awaitable, Callable
+from typing import Protocol
+
+from dataplane.metadata.tasks.lease_guard import LeaseLostError
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
+from dataplane.tasks.lease_state import HeldLease
+from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
+
+logger = logging.getLogger(__name__)
+
+__all__ = ["LeaseKeeper", "LeaseLostError", "LeaseRows"]
+
+
+class LeaseRows(Protocol):
+    """The compare-and-set operations on lease rows, timed by the database clock."""
+
+    async def acquire(self, name: str, holder: str, ttl_seconds: float) -> int | None:
+        """Acquire a lease and return a token larger than all earlier ones, or None if another process holds it."""
+        ...
+
+    async def renew(self, name: str, holder: str, token: int, ttl_seconds: float) -> bool: ...
+
+    async def release(self, name: str, holder: str, token: int) -> None: ...
+
+
+class LeaseKeeper:
+    """The lease manager for one process."""
+
+    def __init__(self, rows: LeaseRows, holder: str, *, ttl_seconds: float = 30.0, clock: Clock = SYSTEM_CLOCK) -> None:
+        self._rows = rows
+        self._holder = holder
+        self._ttl_seconds = ttl_seconds
+        self._clock = clock
+
+    async def run(self, name: str, work: Callable[[HeldLease], Awaitable[None]]) -> bool:
+        """Run `work` under the named lease. Return False if another process holds it or delayed its acquisition too
+        long.
+
+        `work` receives the lease and must pass its token with every write (`lease_guard`). This method renews the
+        lease, and cancels the work and raises `LeaseLostError` if it is lost. Errors from `work` propagate.
+        """
+        asked_at = self._clock.monotonic()
+        token = await self._rows.acquire(name, self._holder, self._ttl_seconds)
+        if token is None:
+            return False
+        lease = HeldLease(name, self._holder, token, self._ttl_seconds, asked_at)
+        if not lease.usable(self._clock.monotonic()):
+            # Another's write held the row: so much time went by that nothing could be done under this lease.
+            await self._rows.release(name, self._holder, token)
+            return False
+        working = asyncio.ensure_future(work(lease))
+        keeping = asyncio.ensure_future(self._keep(lease))
+        try:
+            await asyncio.wait({working, keeping}, return_when=asyncio.FIRST_COMPLETED)
+            if not working.done():
+                raise LeaseLostError(f"the lease {name!r} was lost")
+            await working
+        except LeaseLostError:
+            metrics.LEASES_LOST.inc()
+            raise
+        finally:
+            for task in (working, keeping):
+                task.cancel()
+            await asyncio.gather(working, keeping, return_exceptions=True)
+            # It runs out by itself where the database does not answer.
+            with contextlib.suppress(Exception):
+                await self._rows.release(name, self._holder, token)
+        return True
+
+    def periodic(
+        self,
+        name: str,
+        work: Callable[[HeldLease], Awaitable[None]],
+        every_seconds: float,
+        *,
+        is_due: Callable[[], Awaitable[bool]] | None = None,
+        rest_seconds: float = 0.0,
+    ) -> PeriodicJob:
+        """Return a periodic job that runs in one process of the region at a time, under the named lease.
+
+        `is_due` is a cheap check that avoids acquiring the lease when there is no work. See `PeriodicJob` for
+        `rest_seconds`.
+        """
+
+        async def run() -> None:
+            if is_due is not None and not await is_due():
+                return
+            try:
+                await self.run(name, work)
+            except LeaseLostError as error:
+                logger.warning("Job stopped: lease lost", extra={"job": name, "reason": str(error)})
+
+        return PeriodicJob(name, run, every_seconds, rest_seconds)
+
+    async def _keep(self, lease: HeldLease) -> None:
+        """Renew the lease repeatedly, and return when it is lost."""
+        while lease.usable(now := self._clock.monotonic()):
+            due = lease.renew_at if now < lease.renew_at else now + self._ttl_seconds / 10
+            await asyncio.sleep(max(0.0, min(due, lease.stop_at) - now))
+            asked_at = self._clock.monotonic()
+            if asked_at < lease.renew_at:
+                continue
+            try:
+                async with asyncio.timeout(max(0.0, lease.stop_at - asked_at)):
+                    renewed = await self._rows.renew(lease.name, lease.holder, lease.token, self._ttl_seconds)
+            except Exception as error:
+                logger.warning("Lease renewal failed", extra={"lease": lease.name, "reason": repr(error)})
+                continue
+            if not renewed:
+                return
+            lease = lease.renewed(asked_at)

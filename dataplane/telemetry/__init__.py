@@ -1,0 +1,1 @@
+"""The metrics, trace spans and traffic counters that all packages record."""

@@ -1,0 +1,139 @@
+"""Counts requests, errors, bytes and latencies for the console's charts.
+
+Latencies use fixed histogram bins, so the counts of different processes or periods can be added and still give
+percentiles.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from dataplane.contracts.values import BucketRecord
+
+LATENCY_SECONDS: Final = tuple(0.0005 * 2 ** (step / 2) for step in range(36))
+"""The upper bounds of the latency bins, from 0.5 ms to about 90 s, each 1.4 times the previous one.
+
+Stored rows depend on them, so bins may be appended but never changed.
+"""
+OWNERS_LIMIT: Final = 10_000
+"""The maximum number of buckets that a process counts separately between flushes.
+
+Requests to further buckets are attributed only to their tenants.
+"""
+
+REGION: Final = "region"
+
+
+def bucket_subject(bucket_id: int) -> str:
+    return f"bucket/{bucket_id}"
+
+
+def tenant_subject(tenant_id: int) -> str:
+    return f"tenant/{tenant_id}"
+
+
+def node_subject(node_id: str) -> str:
+    return f"node/{node_id}"
+
+
+class Tally:
+    """The totals of a set of requests."""
+
+    __slots__ = ("client_errors", "latencies", "received_bytes", "requests", "sent_bytes", "server_errors")
+
+    def __init__(self) -> None:
+        self.requests = self.client_errors = self.server_errors = 0
+        self.received_bytes = self.sent_bytes = 0
+        self.latencies = [0] * (len(LATENCY_SECONDS) + 1)
+        """The number of requests per latency bin. The last bin has no upper bound."""
+
+    def add(self, other: Tally) -> None:
+        self.requests += other.requests
+        self.client_errors += other.client_errors
+        self.server_errors += other.server_errors
+        self.received_bytes += other.received_bytes
+        self.sent_bytes += other.sent_bytes
+        self.latencies = [mine + its for mine, its in zip(self.latencies, other.latencies, strict=True)]
+
+
+class _Owner(NamedTuple):
+    """The bucket and tenant to which a request is attributed. An id of 0 means none."""
+
+    bucket_id: int
+    tenant_id: int
+
+
+class Traffic:
+    """Accumulates the request counts of one process until `take` collects them. It is not thread-safe."""
+
+    def __init__(self, begun: Callable[[], None]) -> None:
+        """Create the counter. `begun` is called on the first request after each `take`."""
+        self._begun = begun
+        self._tallies: dict[int, tuple[_Owner, Tally]] = {}
+        """The tallies, keyed by bucket id, or by negated tenant id for requests without a bucket."""
+        self.watcher: Callable[[Mapping[str, Any]], None] | None = None
+        """A callback that receives each request's access log record while a live trace is active."""
+
+    def count(
+        self,
+        bucket: BucketRecord | None,
+        tenant_id: int,
+        code: str,
+        seconds: float,
+        *,
+        received_bytes: int,
+        sent_bytes: int,
+    ) -> None:
+        """Count one request.
+
+        `tenant_id` is the caller's tenant, used if there is no bucket. `code` is the status label of the metrics.
+        """
+        found = self._tallies.get(-tenant_id if bucket is None else bucket.id)
+        tally = self._open(bucket, tenant_id) if found is None else found[1]
+        tally.requests += 1
+        tally.received_bytes += received_bytes
+        tally.sent_bytes += sent_bytes
+        tally.latencies[bisect_left(LATENCY_SECONDS, seconds)] += 1
+        if code >= "4":
+            if code < "5":
+                tally.client_errors += 1
+            else:  # 5xx, or `cut`
+                tally.server_errors += 1
+
+    def _open(self, bucket: BucketRecord | None, tenant_id: int) -> Tally:
+        if not self._tallies:
+            self._begun()
+        owner = _Owner(0, tenant_id) if bucket is None else _Owner(bucket.id, bucket.tenant_id)
+        if owner.bucket_id and len(self._tallies) >= OWNERS_LIMIT:
+            owner = _Owner(0, owner.tenant_id)
+        return self._tallies.setdefault(owner.bucket_id or -owner.tenant_id, (owner, Tally()))[1]
+
+    def take(self, node_id: str) -> dict[str, Tally]:
+        """Return and reset the counts, keyed by subject: the region, the node, tenants and buckets."""
+        tallies, self._tallies = self._tallies, {}
+        sums: dict[str, Tally] = {}
+        for owner, tally in tallies.values():
+            subjects = [REGION, node_subject(node_id)]
+            if owner.tenant_id:
+                subjects.append(tenant_subject(owner.tenant_id))
+            if owner.bucket_id:
+                subjects.append(bucket_subject(owner.bucket_id))
+            for subject in subjects:
+                sums.setdefault(subject, Tally()).add(tally)
+        return sums
+
+
+def percentile(latencies: Sequence[float], share: float) -> float | None:
+    """Return the `share` quantile of a latency histogram in seconds, accurate to one bin, or None if it is empty."""
+    left = share * sum(latencies)
+    if not left:
+        return None
+    for place, count in enumerate(latencies):
+        if count and left <= count:
+            upper = LATENCY_SECONDS[min(place, len(LATENCY_SECONDS) - 1)]
+            lower = LATENCY_SECONDS[place - 1] if place else 0.0
+            return lower + (upper - lower) * left / count if upper > lower else upper
+        left -= count
+    return LATENCY_SECONDS[-1]

@@ -1,0 +1,131 @@
+"""Runs blocking I/O in per-drive thread pools, called lanes, so that one drive cannot block the loop or another.
+
+A lane accepts a bounded number of jobs, and callers wait for a bounded time, so a hanging drive results in failures. A
+job that has started runs to completion, even if its caller is cancelled.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import threading
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from typing import TypeVar
+
+from dataplane.transport.base import StoreFailed
+from dataplane.transport.latency import AnswerTimes
+
+Result = TypeVar("Result")
+
+HANGS_AFTER_SECONDS = 1.0
+WRITES_HANG_AFTER_SECONDS = 10.0
+
+
+class Lane:
+    """The worker threads of one drive. Reads have their own pool, so that they do not queue behind fsyncs."""
+
+    def __init__(
+        self, name: str, *, read_threads: int, write_threads: int, max_waiting_jobs: int, timeout_seconds: float
+    ) -> None:
+        self.name = name
+        self._read = ThreadPoolExecutor(read_threads, thread_name_prefix=f"{name}-read")
+        self._write = ThreadPoolExecutor(write_threads, thread_name_prefix=f"{name}-write")
+        self._helpers = ThreadPoolExecutor(write_threads, thread_name_prefix=f"{name}-sync")
+        """The pool for subtasks of write jobs. It is separate so that jobs cannot deadlock on each other's threads."""
+        self._timeout_seconds = timeout_seconds
+        self._max_jobs = max_waiting_jobs
+        self._jobs = 0
+        self._jobs_lock = threading.Lock()
+        self.reads = AnswerTimes()
+        self._reading: dict[int, float] = {}
+        """The start time of the running job of each busy read thread, by thread id."""
+        self._writing: dict[int, float] = {}
+        self._written_at = 0.0
+
+    @property
+    def hangs(self) -> bool:
+        """Whether a read has been running for longer than it would on a healthy drive."""
+        late = time.monotonic() - HANGS_AFTER_SECONDS
+        return any(began < late for began in list(self._reading.values()))
+
+    @property
+    def writes_hang(self) -> bool:
+        """Whether writes have been running for a long time without any finishing. The drive may still serve reads."""
+        late = time.monotonic() - WRITES_HANG_AFTER_SECONDS
+        return self._written_at < late and any(began < late for began in list(self._writing.values()))
+
+    @property
+    def busy(self) -> bool:
+        """Whether any job is running or queued."""
+        return self._jobs > 0
+
+    async def read(self, job: Callable[[], Result]) -> Result:
+        """Run `job` in a read thread. Raises `StoreFailed` if the queue is full or the job times out."""
+        with self.reads.waiting():
+            return await self._run(self._read, lambda: self._watched(job, self._reading))
+
+    @staticmethod
+    def _watched(job: Callable[[], Result], began_at: dict[int, float]) -> Result:
+        thread = threading.get_ident()
+        began_at[thread] = time.monotonic()
+        try:
+            return job()
+        finally:
+            del began_at[thread]
+
+    async def write(self, job: Callable[[], Result]) -> Result:
+        return await self._run(self._write, lambda: self._watched_write(job))
+
+    def _watched_write(self, job: Callable[[], Result]) -> Result:
+        try:
+            return self._watched(job, self._writing)
+        finally:
+            self._written_at = time.monotonic()
+
+    def share(self, parts: Sequence[Callable[[], Result]]) -> list[Result]:
+        """Run the blocking `parts` of a job from within that job, and return their results.
+
+        They run in parallel if it is the lane's only job. Otherwise they run in sequence, since a busy drive would be
+        no faster.
+        """
+        if self._jobs > 1:
+            return [part() for part in parts]
+        others = [self._helpers.submit(part) for part in parts[1:]]
+        try:
+            first = [part() for part in parts[:1]]
+        finally:
+            wait(others)
+        return first + [other.result() for other in others]
+
+    def later(self, job: Callable[[], object]) -> None:
+        """Queue a short cleanup job on a write thread. It is exempt from the queue limit, because it frees resources.
+
+        A closed lane drops the job. Any leftover temporary files expire later.
+        """
+        with contextlib.suppress(RuntimeError):
+            self._write.submit(job)
+
+    def close(self) -> None:
+        """Wait for the submitted jobs and stop the threads."""
+        self._read.shutdown(wait=True)
+        self._write.shutdown(wait=True)
+        self._helpers.shutdown(wait=True)
+
+    async def _run(self, pool: ThreadPoolExecutor, job: Callable[[], Result]) -> Result:
+        with self._jobs_lock:
+            if self._jobs >= self._max_jobs:
+                raise StoreFailed(f"the queue of {self.name}'s drive is full")
+            self._jobs += 1
+        future = pool.submit(job)
+        future.add_done_callback(self._leave)
+        try:
+            async with asyncio.timeout(self._timeout_seconds):
+                return await asyncio.wrap_future(future)
+        except TimeoutError:
+            raise StoreFailed(f"the drive of {self.name} did not answer in {self._timeout_seconds} s") from None
+
+    def _leave(self, _future: Future[Result]) -> None:
+        with self._jobs_lock:
+            self._jobs -= 1

@@ -1,0 +1,1 @@
+"""The authenticated protocol that carries shard operations between nodes."""

@@ -1,0 +1,179 @@
+"""The client side of upgraded connections to a peer, and the pool in which they are reused.
+
+Each connection serves one request at a time, so a large response delays no other request, and the connections are
+spread over the peer's workers.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+import aiohttp
+
+from dataplane.transport.base import Buffer
+from dataplane.transport.peers.auth import renewed
+from dataplane.transport.peers.messages import BadMessage, ConnectionSeal, Message, Seal
+from dataplane.transport.peers.wire import NONCE_HEADER, MessageWire
+
+
+class Refused(Exception):
+    """The peer understood the request but rejected it. The message gives the reason."""
+
+
+class PeerStream(MessageWire):
+    """A client connection to a peer. It aborts itself if a request fails."""
+
+    def __init__(self, seal: Seal, http: aiohttp.ClientResponse, left: Callable[[PeerStream], None]) -> None:
+        """Wrap an upgraded connection.
+
+        `http` is the 101 response, and aiohttp counts the connection as in use until that is closed.
+        """
+        super().__init__(seal)
+        self._http = http
+        self._former = None if http.connection is None else http.connection.protocol
+        self._left = left
+        self._limit: asyncio.TimerHandle | None = None
+
+    async def ask(
+        self,
+        path: str,
+        description: Mapping[str, Any],
+        payload: Sequence[Buffer],
+        cancelled: Callable[[PeerStream], None] | None = None,
+    ) -> Message:
+        """Send a request and return the response. Raises `Refused`, `BadMessage` or ConnectionError.
+
+        If the caller is cancelled before the response starts, `cancelled` is called with the connection so that it can
+        be drained.
+        """
+        try:
+            self.say(self.seal.seal({"ask": path, **description}, payload))
+            return await self.answer()
+        except asyncio.CancelledError:
+            if cancelled is None or self.midway:
+                self.abort()
+            else:
+                cancelled(self)
+            raise
+        except BaseException:
+            self.abort()
+            raise
+
+    async def answer(self) -> Message:
+        message = await self.receive()
+        if "refused" in message.description:
+            raise Refused(str(message.description["refused"]))
+        return message
+
+    def when(self) -> float | None:
+        return None if self._limit is None else self._limit.when()
+
+    def reschedule(self, when: float | None) -> None:
+        """Set or clear the response deadline in event loop time, like `asyncio.Timeout.reschedule`."""
+        if self._limit is not None:
+            self._limit.cancel()
+        self._limit = None if when is None else self.loop.call_at(when, self.expire)
+
+    # aiohttp may still be sending the request that began it all, and waits for the connection's end when it closes.
+
+    def pause_writing(self) -> None:
+        super().pause_writing()
+        if self._former is not None:
+            self._former.pause_writing()
+
+    def resume_writing(self) -> None:
+        super().resume_writing()
+        if self._former is not None:
+            self._former.resume_writing()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        super().connection_lost(exc)
+        self._left(self)
+        if self._former is not None:
+            self._former.connection_lost(exc)
+        self._http.close()
+
+
+class _Rest:
+    """A stand-in parser that collects the bytes that aiohttp received after the headers of the 101 response."""
+
+    def __init__(self) -> None:
+        self.received = b""
+
+    def feed_data(self, data: bytes) -> tuple[bool, bytes]:
+        self.received += data
+        return False, b""
+
+    def feed_eof(self) -> None:
+        """Ignore the end of the stream, which the connection reports itself."""
+
+
+class PeerStreams:
+    """The pool of idle connections to one peer. The most recently used is reused first, so surplus ones expire."""
+
+    def __init__(self, *, keep_seconds: float, most: int) -> None:
+        self._keep_seconds = keep_seconds
+        self._most = most
+        self._all: set[PeerStream] = set()
+        self._idle: deque[tuple[PeerStream, float]] = deque()
+        self._timer: asyncio.TimerHandle | None = None
+        self._closed = False
+
+    def adopt(self, response: aiohttp.ClientResponse, key: bytes) -> PeerStream:
+        """Take over the connection of a 101 response from aiohttp. Raises `BadMessage` or ConnectionError."""
+        connection = response.connection
+        if connection is None or connection.transport is None or connection.protocol is None:
+            raise ConnectionResetError("the connection has ended")
+        try:
+            nonce = bytes.fromhex(response.headers.get(NONCE_HEADER, ""))
+        except ValueError as error:
+            raise BadMessage(f"the nonce of a connection: {error}") from error
+        stream = PeerStream(ConnectionSeal(renewed(key, nonce), asks=True), response, self._leave)
+        rest = _Rest()
+        transport = connection.transport
+        connection.protocol.set_parser(rest, None)
+        self._all.add(stream)
+        stream.start(transport, rest.received)
+        return stream
+
+    def take(self) -> PeerStream | None:
+        while self._idle:
+            stream, _ = self._idle.pop()
+            if stream.open:
+                return stream
+        return None
+
+    def give_back(self, stream: PeerStream) -> None:
+        """Return a connection to the pool, or close it if the pool is closed or at its limit."""
+        if self._closed or len(self._all) >= self._most:
+            # Where there are as many as may be, a request may be waiting for a connection of its own.
+            stream.abort()
+            return
+        self._idle.append((stream, asyncio.get_running_loop().time()))
+        if self._timer is None:
+            self._timer = asyncio.get_running_loop().call_later(self._keep_seconds, self._expire)
+
+    def close_idle(self) -> None:
+        while (stream := self.take()) is not None:
+            stream.abort()
+
+    def close(self) -> None:
+        """Close the idle connections. Those in use are closed when their request finishes."""
+        self._closed = True
+        self.close_idle()
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _expire(self) -> None:
+        loop = asyncio.get_running_loop()
+        while self._idle and self._idle[0][1] + self._keep_seconds <= loop.time():
+            self._idle.popleft()[0].abort()
+        self._timer = None
+        if self._idle:
+            self._timer = loop.call_at(self._idle[0][1] + self._keep_seconds, self._expire)
+
+    def _leave(self, stream: PeerStream) -> None:
+        self._all.discard(stream)

@@ -1,0 +1,358 @@
+"""Manages the connections, authentication, timeouts and retries of requests to one peer.
+
+A connection starts with a no-op HTTP request that offers an upgrade to the message protocol (`message_wire`). A peer of
+an older release responds without upgrading. All requests to it then use HTTP, and the offer is repeated later.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
+from contextlib import asynccontextmanager
+from types import MappingProxyType
+from typing import Any, NamedTuple, TypeVar
+
+import aiohttp
+from yarl import URL
+
+from dataplane.contracts.values import Peer
+from dataplane.net.resolver import LastingResolver
+from dataplane.net.sessions import create_session
+from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
+from dataplane.telemetry import metrics
+from dataplane.transport.base import Buffer, StoreFailed
+from dataplane.transport.latency import AnswerTimes
+from dataplane.transport.peers.auth import NONCE_BYTES, Call, PeerKeys
+from dataplane.transport.peers.client_streams import PeerStream, PeerStreams, Refused
+from dataplane.transport.peers.messages import (
+    DELETE,
+    HEAD,
+    LENGTHS,
+    READ,
+    WRITE,
+    BadMessage,
+    Message,
+    Seal,
+    body_bytes,
+)
+from dataplane.transport.peers.wire import PROTOCOL
+
+Result = TypeVar("Result")
+Description = Mapping[str, Any]
+More = Callable[[], AsyncIterator[Buffer]]
+
+MOST_CONNECTIONS = 1024
+"""The maximum number of connections from one process to one peer.
+
+Each write occupies one for its duration, and a worker serves no more requests than this.
+"""
+KEEP_SECONDS = 60.0
+"""The idle timeout of a connection. It is well below the peer's, so that requests do not race with a close."""
+CONNECT_SECONDS = 2.0
+HANGS_AFTER_SECONDS = 1.0
+LAST_SECONDS = 2.0
+"""The time to wait for responses from a node that has left the cluster, and for abandoned responses."""
+OFFER_AGAIN_SECONDS = 60.0
+"""The time before the upgrade is offered again to an HTTP-only peer, which may run a newer release by then."""
+MOST_REASON_BYTES = 1000
+
+_OFFER = {"Connection": "Upgrade", "Upgrade": PROTOCOL}
+_SECONDS = {path: metrics.PEER_SECONDS.labels(path.rpartition("/")[2]) for path in (WRITE, READ, LENGTHS, DELETE)}
+
+
+class PeerFailed(StoreFailed):
+    """The peer is unreachable, timed out or rejected the request. The state of its stores is unknown."""
+
+
+_FAILURES = (aiohttp.ClientError, OSError, EOFError, BadMessage, Refused, PeerFailed)
+"""The exceptions with which a request can fail. TimeoutError is a subclass of OSError."""
+
+
+class Request(NamedTuple):
+    """An HTTP request that the peer has accepted, and the seal that authenticates its messages."""
+
+    response: aiohttp.ClientResponse
+    seal: Seal
+
+
+class Conversation(NamedTuple):
+    """An exchange of related messages that has exclusive use of its connection."""
+
+    stream: PeerStream
+    answer: Message
+    """The response to the first message."""
+
+
+class PeerSession:
+    """The connections, keys and background tasks that a process's peer links share. Create it on the event loop."""
+
+    def __init__(
+        self, keys: PeerKeys, node_id: str, *, answer_seconds: float = 30.0, clock: Clock = SYSTEM_CLOCK
+    ) -> None:
+        """Create the session. `answer_seconds` is the response timeout, which matches that of local and peer drives."""
+        self.keys = keys
+        self.node_id = node_id
+        self.answer_seconds = answer_seconds
+        self.clock = clock
+        self._left: set[asyncio.Task[Any]] = set()
+        self._names = LastingResolver()
+        self.http = create_session(
+            aiohttp.TCPConnector(
+                limit=0, limit_per_host=MOST_CONNECTIONS, keepalive_timeout=KEEP_SECONDS, resolver=self._names
+            ),
+            read_bufsize=1 << 20,
+            connect_seconds=CONNECT_SECONDS,
+        )
+
+    def leave(self, work: Coroutine[Any, Any, Result]) -> asyncio.Task[Result]:
+        """Run `work` in a task that survives the cancellation of its caller. The work must have its own timeout."""
+        task = asyncio.create_task(work)
+        self._left.add(task)
+        task.add_done_callback(self._left.discard)
+        return task
+
+    async def close(self) -> None:
+        while self._left:
+            await asyncio.wait(self._left)
+        await self.http.close()
+        await self._names.close()
+
+
+class PeerLink:
+    """The client for one peer, which exists while that peer is a cluster member."""
+
+    def __init__(self, session: PeerSession, peer: Peer, tell: Callable[[int | None, bool], None]) -> None:
+        """Create the link.
+
+        `tell` reports health after each request, as (None, whether the peer responded) and as (store number, whether it
+        accepted a shard).
+        """
+        self.session = session
+        self._peer = peer
+        self.tell = tell
+        self._address = 0
+        """The index of the peer address that last worked. `_secret` is the same for the cluster secrets."""
+        self._secret = 0
+        self.reads = AnswerTimes()
+        self._waiting: dict[asyncio.Timeout | PeerStream, float] = {}
+        """The start time of each request that is waiting for a response."""
+        self._streams = PeerStreams(keep_seconds=KEEP_SECONDS, most=MOST_CONNECTIONS)
+        self._offer_at = 0.0
+
+    @property
+    def hangs(self) -> bool:
+        """Whether a response has been pending for longer than a healthy peer would take."""
+        late = asyncio.get_running_loop().time() - HANGS_AFTER_SECONDS
+        return any(began < late for began in self._waiting.values())
+
+    @property
+    def peer(self) -> Peer:
+        """The peer's current membership record."""
+        return self._peer
+
+    @peer.setter
+    def peer(self, peer: Peer) -> None:
+        if peer.addresses != self._peer.addresses:
+            self._streams.close_idle()
+        self._peer = peer
+
+    def hurry(self) -> None:
+        """Shorten the timeouts and close idle connections, because the peer has left the cluster.
+
+        It may be shutting down gracefully, so prompt responses are still accepted.
+        """
+        soon = asyncio.get_running_loop().time() + LAST_SECONDS
+        for waiting in self._waiting:
+            waiting.reschedule(min(soon, waiting.when() or soon))
+        self._streams.close()
+
+    async def ask(self, path: str, description: Description, payload: Sequence[Buffer] = ()) -> Message:
+        """Send one message and return the response. Raises `PeerFailed`."""
+        while (stream := self._streams.take()) is not None:
+            if (answer := await self._ask_on(stream, path, description, payload)) is not None:
+                return answer
+        async with self.patience(path):
+            if (begun := await self.converse(path, description, payload)) is not None:
+                self.end(begun)
+                return begun.answer
+            response, seal = await self.begin(path, description, payload)
+            async with response:
+                return _opened(await response.read(), seal)
+
+    async def _ask_on(
+        self, stream: PeerStream, path: str, description: Description, payload: Sequence[Buffer]
+    ) -> Message | None:
+        """Send a message on a pooled connection, with a cheaper version of the error handling in `patience`.
+
+        Return None if the connection has ended, since the peer may have just closed it.
+        """
+        began = stream.loop.time()
+        stream.reschedule(began + self.session.answer_seconds)
+        self._waiting[stream] = began
+        try:
+            answer = await stream.ask(path, description, payload, self._leave_answer if path == READ else None)
+        except ConnectionError:
+            return None
+        except _FAILURES as error:
+            raise self._failed(path, error) from error
+        finally:
+            del self._waiting[stream]
+            stream.reschedule(None)
+        self._streams.give_back(stream)
+        self._answered(path, began)
+        return answer
+
+    def _leave_answer(self, stream: PeerStream) -> None:
+        """Drain an abandoned response in the background, which is cheaper than opening a new connection."""
+        self.session.leave(self._drop_answer(stream))
+
+    async def _drop_answer(self, stream: PeerStream) -> None:
+        stream.reschedule(stream.loop.time() + LAST_SECONDS)
+        try:
+            await stream.answer()
+        except _FAILURES:
+            stream.abort()
+        else:
+            self._streams.give_back(stream)
+        finally:
+            stream.reschedule(None)
+
+    async def converse(self, path: str, description: Description, payload: Sequence[Buffer]) -> Conversation | None:
+        """Send the first message of an exchange and receive its response.
+
+        Return None if the peer supports only HTTP.
+        """
+        while True:
+            kept = self._streams.take()
+            stream = kept or await self._connect()
+            if stream is None:
+                return None
+            try:
+                return Conversation(stream, await stream.ask(path, description, payload))
+            except ConnectionError:
+                # The peer may have closed it just now: all that is asked of peers can be asked twice.
+                if kept is None:
+                    raise
+
+    def end(self, conversation: Conversation) -> None:
+        """Return a conversation's connection to the pool after its last response."""
+        self._streams.give_back(conversation.stream)
+
+    async def _connect(self) -> PeerStream | None:
+        loop = asyncio.get_running_loop()
+        if loop.time() < self._offer_at:
+            return None
+        response, seal = await self.begin(LENGTHS, {"names": []}, (), headers=_OFFER)
+        if response.status == 101:
+            stream = self._streams.adopt(response, seal.key)
+            try:
+                await stream.answer()
+            except BaseException:
+                stream.abort()
+                raise
+            return stream
+        self._offer_at = loop.time() + OFFER_AGAIN_SECONDS
+        async with response:
+            await response.read()
+        return None
+
+    @asynccontextmanager
+    async def patience(self, path: str) -> AsyncIterator[None]:
+        """Apply the response timeout to the block, and raise timeouts and transport errors as `PeerFailed`."""
+        loop = asyncio.get_running_loop()
+        try:
+            async with asyncio.timeout(self.session.answer_seconds) as waiting:
+                began = self._waiting[waiting] = loop.time()
+                try:
+                    yield
+                finally:
+                    del self._waiting[waiting]
+        except _FAILURES as error:
+            raise self._failed(path, error) from error
+        self._answered(path, began)
+
+    def _answered(self, path: str, began: float) -> None:
+        _SECONDS[path].observe(asyncio.get_running_loop().time() - began)
+        self.tell(None, True)
+
+    def _failed(self, path: str, error: Exception) -> PeerFailed:
+        metrics.PEER_FAILURES.labels(path.rpartition("/")[2]).inc()
+        self.tell(None, False)
+        if isinstance(error, PeerFailed):
+            return PeerFailed(str(error))
+        reason = "it did not answer in time" if isinstance(error, TimeoutError) else str(error) or repr(error)
+        return PeerFailed(f"the node {self.peer.node_id}: {reason}")
+
+    async def begin(
+        self,
+        path: str,
+        description: Description,
+        payload: Sequence[Buffer],
+        more: More | None = None,
+        headers: Mapping[str, str] = MappingProxyType({}),
+    ) -> Request:
+        """Send a message in an HTTP request and return when the response starts. `more` yields further body data.
+
+        The request is retried if the connection ends first, since the peer may have just closed it and all peer
+        requests are idempotent. Raises `PeerFailed` or aiohttp's errors.
+        """
+        addresses, keys = self.peer.addresses, self.session.keys
+        for left in reversed(range(len(addresses) + len(keys))):
+            authorization, seal = self._proof(path)
+            message = seal.seal(description, payload)
+            sent = {"Authorization": authorization, **headers}
+            if more is None:
+                sent["Content-Length"] = str(sum(map(len, message)))
+            host, port = addresses[self._address % len(addresses)]
+            url = URL.build(scheme="http", host=host, port=port, path=path)
+            try:
+                response = await self.session.http.post(
+                    url, data=_body(message, more), headers=sent, allow_redirects=False
+                )
+            except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError):
+                self._address += 1
+                if left < len(keys) or len(addresses) == 1:
+                    raise
+            except aiohttp.ClientConnectionError:
+                if not left:
+                    raise
+            else:
+                if response.status in (101, 200):
+                    return Request(response, seal)
+                await self._refused(response)
+        raise PeerFailed(f"the node {self.peer.node_id} does not know our CLUSTER_SECRET")
+
+    def _proof(self, path: str) -> tuple[str, Seal]:
+        session, peer = self.session, self.peer
+        milliseconds = int(session.clock.now().timestamp() * 1000)
+        call = Call("POST", path, session.node_id, peer.node_id, milliseconds, os.urandom(NONCE_BYTES).hex())
+        authorization, key = session.keys.sign(call, self._secret % len(session.keys))
+        return authorization, Seal(key, asks=True)
+
+    async def _refused(self, response: aiohttp.ClientResponse) -> None:
+        """Switch to the next cluster secret after a 403, and raise `PeerFailed` for any other rejection.
+
+        During a rotation, a peer may have only one of the two secrets.
+        """
+        async with response:
+            reason = (await response.content.read(MOST_REASON_BYTES)).decode(errors="replace")
+        if response.status != 403:
+            raise PeerFailed(f"the node {self.peer.node_id} refused: {reason or response.status}")
+        self._secret += 1
+
+
+def _opened(data: bytes, seal: Seal) -> Message:
+    """Parse and verify the message in an HTTP response body. Raises `BadMessage`."""
+    head, body = data[: HEAD.size], memoryview(data)[HEAD.size :]
+    if len(head) < HEAD.size or len(body) != body_bytes(head):
+        raise BadMessage("the answer is cut short")
+    return seal.open(head, body)
+
+
+async def _body(message: Sequence[Buffer], more: More | None) -> AsyncIterator[Buffer]:
+    for buffer in message:
+        yield buffer
+    if more is not None:
+        async for buffer in more():
+            yield buffer

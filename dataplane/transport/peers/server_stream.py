@@ -1,0 +1,127 @@
+"""Implements the server side of message-based peer connections, which carry one request at a time."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import Any, Final
+
+from dataplane.runtime.budget import ByteBudget
+from dataplane.transport.base import Buffer
+from dataplane.transport.peers.auth import NONCE_BYTES, Admitted, renewed
+from dataplane.transport.peers.exchange import HeldBytes
+from dataplane.transport.peers.messages import BadMessage, ConnectionSeal, Message, Seal
+from dataplane.transport.peers.wire import NONCE_HEADER, PROTOCOL, MessageWire
+
+logger = logging.getLogger(__name__)
+
+IDLE_SECONDS: Final = 180.0
+"""The idle timeout of a connection. Peers close unused connections well before it expires."""
+
+
+class ServedStream(MessageWire):
+    """A peer connection on which `PeerServer` handlers receive requests and send responses, one at a time."""
+
+    def __init__(
+        self,
+        admitted: Admitted,
+        serve: Callable[[str, ServedStream], Awaitable[None]],
+        memory: ByteBudget,
+        step_seconds: float,
+    ) -> None:
+        """Set up the stream for `admitted`, the request that opened the connection.
+
+        `serve` is called with the path of each later request. `step_seconds` is the timeout for the next message within
+        a request.
+        """
+        super().__init__(Seal(admitted.key, asks=False))
+        self.sender = admitted.sender
+        self._nonce = os.urandom(NONCE_BYTES)
+        self._renewed = ConnectionSeal(renewed(admitted.key, self._nonce), asks=False)
+        self._serve = serve
+        self._held = HeldBytes(memory)
+        self._next: Message | None = None
+        self._connections: set[Any] = set()
+        self._task: asyncio.Task[None] | None = None
+        self._step_seconds = step_seconds
+        self._serving = False
+        self._stopping = False
+        self._since = self.loop.time()
+        """The time at which the wait for the next message began."""
+        self._timer: asyncio.TimerHandle | None = None
+
+    @property
+    def headers(self) -> Sequence[tuple[bytes, bytes]]:
+        return [(b"upgrade", PROTOCOL.encode()), (NONCE_HEADER.encode(), self._nonce.hex().encode())]
+
+    def take_over(self, transport: asyncio.Transport, received: bytes, connections: set[Any]) -> None:
+        self._connections = connections
+        connections.add(self)
+        self.start(transport, received)
+        self._timer = self.loop.call_later(IDLE_SECONDS / 2, self._tick)
+        self._task = asyncio.create_task(self._run())
+
+    def shutdown(self) -> None:
+        self._stopping = True
+        if not self._serving:
+            self.close()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        super().connection_lost(exc)
+        self._connections.discard(self)
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _tick(self) -> None:
+        self._timer = self.loop.call_later(IDLE_SECONDS / 2, self._tick)
+        if self.waits and self.loop.time() - self._since > (self._step_seconds if self._serving else IDLE_SECONDS):
+            self.abort()
+
+    # -- one request ---------------------------------------------------------------------------------------------
+
+    async def hear(self) -> Message:
+        """Receive the next message. Raises `BadMessage` or `ConnectionError`."""
+        if self._next is not None:
+            message, self._next = self._next, None
+            return message
+        self._since = self.loop.time()
+        return await self.receive(self.hold)
+
+    async def hold(self, count: int) -> None:
+        """Release the memory reserved for the previous message and wait until `count` bytes are reserved."""
+        await self._held.hold(count)
+
+    async def answer(
+        self, description: Mapping[str, Any], payload: Sequence[Buffer] = (), *, last: bool = True
+    ) -> None:
+        self.say(self.seal.seal(description, payload))
+        await self.drained()
+
+    async def _run(self) -> None:
+        """Serve requests until the peer closes the connection or violates the protocol."""
+        try:
+            await self.receive(self.hold)
+            self.seal = self._renewed
+            await self.answer({})
+            while not self._stopping:
+                self._held.let_go()
+                self._serving = False
+                self._since = self.loop.time()
+                message = self._next = await self.receive(self.hold)
+                self._serving = True
+                await self._serve(str(message.description.get("ask")), self)
+        except ConnectionError:
+            if self._serving:
+                logger.info("Peer cancelled a request", extra={"peer": self.sender})
+        except BadMessage as error:
+            logger.warning("Malformed message from a peer", extra={"peer": self.sender, "reason": str(error)})
+            with contextlib.suppress(ConnectionError):
+                await self.answer({"refused": str(error)})
+        except Exception:
+            logger.exception("Could not answer a peer", extra={"peer": self.sender})
+        finally:
+            self._held.let_go()
+            self.close()

@@ -1,0 +1,171 @@
+"""The base class for both ends of a peer connection that was upgraded from HTTP to authenticated messages.
+
+`peer_messages` defines the message format.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final
+
+from dataplane.transport.base import Buffer
+from dataplane.transport.peers.messages import HEAD, Message, Seal, body_bytes
+from dataplane.transport.peers.receive_buffer import ByteIntake
+
+PROTOCOL: Final = "anvil-shards/1"
+"""The protocol name in the `Upgrade` header.
+
+After the 101 response, the two sides alternate messages, starting with the response to the upgrade request.
+"""
+NONCE_HEADER: Final = "anvil-nonce"
+"""The response header with the nonce from which, with the request's key, both ends derive the connection key."""
+WRITE_BUFFER_BYTES: Final = 256 << 10
+STALL_SECONDS: Final = 60.0
+"""The time after which a connection is aborted if the peer accepts none of the data being sent."""
+
+
+class MessageWire(asyncio.BufferedProtocol):
+    """One end of a message connection. All transport failures are raised as ConnectionError."""
+
+    def __init__(self, seal: Seal) -> None:
+        self.seal = seal
+        self.loop = asyncio.get_running_loop()
+        self.transport: asyncio.Transport | None = None
+        self._intake = ByteIntake()
+        self._early: memoryview | bytes = b""
+        self._reading: asyncio.Future[None] | None = None
+        self._paused = False
+        self._draining: asyncio.Future[None] | None = None
+        self._full = False
+        self.midway = False
+        """Whether a message is partly consumed. If it is not, a cancelled `receive` can safely be repeated."""
+
+    # -- used by its owner ---------------------------------------------------------------------------------------
+
+    @property
+    def open(self) -> bool:
+        return self.transport is not None and not self.transport.is_closing()
+
+    @property
+    def waits(self) -> bool:
+        """Whether a read is waiting for data from the peer."""
+        return self._reading is not None
+
+    def start(self, transport: asyncio.Transport, received: bytes) -> None:
+        """Take over a transport from another protocol. `received` is the data that has already arrived for this one."""
+        self.transport = transport
+        # uvloop changes the way it reads only where reading begins.
+        transport.pause_reading()
+        self._paused = True
+        transport.set_protocol(self)
+        transport.set_write_buffer_limits(high=WRITE_BUFFER_BYTES)
+        self._early = memoryview(received)
+        self._pour()
+        self._resume()
+
+    async def receive(self, hold: Callable[[int], Awaitable[None]] | None = None) -> Message:
+        """Receive and verify the next message.
+
+        `hold` is awaited with the size of the body before that is received. Raises `BadMessage`.
+        """
+        head = bytes(await self._exactly(HEAD.size))
+        self.midway = True
+        count = body_bytes(head)
+        if hold is not None:
+            await hold(count)
+        message = self.seal.open(head, await self._exactly(count))
+        self.midway = False
+        return message
+
+    def say(self, buffers: Sequence[Buffer]) -> None:
+        """Send the buffers of a message that `seal` has produced."""
+        if self.transport is None or self.transport.is_closing():
+            raise ConnectionResetError("the connection has ended")
+        self.transport.writelines(buffers)
+
+    async def drained(self) -> None:
+        """Wait until the write buffer has mostly drained. Abort the connection if it makes no progress."""
+        while self._full and self.transport is not None:
+            unsent_bytes = self.transport.get_write_buffer_size()
+            self._draining = self.loop.create_future()
+            done, _ = await asyncio.wait([self._draining], timeout=STALL_SECONDS)
+            if not done and self.transport is not None and self.transport.get_write_buffer_size() >= unsent_bytes:
+                self.abort()
+                raise ConnectionResetError("the peer takes no more")
+
+    def expire(self) -> None:
+        """Fail the pending read with TimeoutError."""
+        if self._reading is not None and not self._reading.done():
+            self._reading.set_exception(TimeoutError())
+
+    def close(self) -> None:
+        """Close the connection after the buffered data has been sent."""
+        if self.transport is not None:
+            self.transport.close()
+
+    def abort(self) -> None:
+        if self.transport is not None:
+            self.transport.abort()
+
+    # -- used by the event loop ----------------------------------------------------------------------------------
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._intake.free()
+
+    def buffer_updated(self, nbytes: int) -> None:
+        intake = self._intake
+        intake.add(nbytes)
+        if intake.complete:
+            if self._reading is not None and not self._reading.done():
+                self._reading.set_result(None)
+            if not intake.free():
+                self._pause()
+
+    def pause_writing(self) -> None:
+        self._full = True
+
+    def resume_writing(self) -> None:
+        self._full = False
+        if self._draining is not None and not self._draining.done():
+            self._draining.set_result(None)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.transport = None
+        if self._reading is not None and not self._reading.done():
+            self._reading.set_exception(ConnectionResetError(str(exc or "the connection has ended")))
+        if self._draining is not None and not self._draining.done():
+            self._draining.set_result(None)
+
+    # -- receiving -----------------------------------------------------------------------------------------------
+
+    async def _exactly(self, count: int) -> Buffer:
+        intake = self._intake
+        if not intake.want(count):
+            self._pour()
+            if not intake.complete:
+                if self.transport is None:
+                    raise ConnectionResetError("the connection has ended")
+                self._resume()
+                self._reading = self.loop.create_future()
+                try:
+                    await self._reading
+                finally:
+                    self._reading = None
+        return intake.take()
+
+    def _pour(self) -> None:
+        while self._early and (free := self._intake.free()):
+            piece, self._early = self._early[: len(free)], self._early[len(free) :]
+            free[: len(piece)] = piece
+            self._intake.add(len(piece))
+
+    def _pause(self) -> None:
+        if not self._paused and self.transport is not None:
+            self._paused = True
+            self.transport.pause_reading()
+
+    def _resume(self) -> None:
+        if self._paused and not self._early and self._intake.free() and self.transport is not None:
+            self._paused = False
+            self.transport.resume_reading()

@@ -1,0 +1,89 @@
+"""Selects the changes of a bucket that a client requested, and formats them as event records."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, Final, NamedTuple
+
+from dataplane.contracts.pages import ListedObject
+from dataplane.contracts.values import BucketRecord
+from dataplane.errors import InvalidArgument
+from dataplane.metadata.tasks.kinds import JournalEvent
+from dataplane.notifications.messages import EVENT_OF, bucket_event_record, event_record
+from dataplane.notifications.subscriptions import covers
+from dataplane.ports import ObjectLister
+
+EVERY_EVENT: Final = ("s3:*",)
+BUCKET_CREATED: Final = "s3:BucketCreated:*"
+BUCKET_REMOVED: Final = "s3:BucketRemoved:*"
+"""MinIO's names for the events of buckets themselves. Only a watch on all buckets has them."""
+_EVENTS_BEGIN: Final = "s3:"
+
+
+class WatchQuery(NamedTuple):
+    """The fields of `Wanted` other than the bucket."""
+
+    events: Sequence[str]
+    prefix: str
+    suffix: str
+
+
+def require_events(names: Sequence[str], *more: str) -> None:
+    """Raise `InvalidArgument` for a malformed name, or if no name matches an object event or one of `more`.
+
+    Unknown names beside known ones are accepted, because MinIO's clients ask for reads by default.
+    """
+    for name in names:
+        if not name.startswith(_EVENTS_BEGIN):
+            raise InvalidArgument("events", name, "Events have names like s3:ObjectCreated:* or s3:ObjectTagging:Put")
+    known = (*EVENT_OF.values(), *more)
+    if not any(covers(name, event) for name in names for event in known):
+        families = ", ".join(dict.fromkeys(re.sub(r"(?<=\w{3}):.*", ":*", event) for event in known))
+        reason = f"These events are never sent (reads are in the access log). Ask for one of {families}"
+        raise InvalidArgument("events", ", ".join(names), reason)
+
+
+@dataclass(frozen=True, slots=True)
+class Wanted:
+    """The changes of one bucket that a client asked for. Check `events` with `require_events` first."""
+
+    bucket: BucketRecord
+    events: Sequence[str] = EVERY_EVENT
+    """The S3 event names, which may end in the wildcard `:*`."""
+    prefix: str = ""
+    suffix: str = ""
+
+    def includes(self, name: str) -> bool:
+        """Return whether the client asked for events of this name."""
+        return any(covers(each, name) for each in self.events)
+
+    def name_of(self, event: JournalEvent) -> str:
+        """Return S3's name of the event, or "" if it is not wanted."""
+        name = EVENT_OF.get(event.kind, "")
+        return name if event.key.endswith(self.suffix) and self.includes(name) else ""
+
+    def record(self, event: JournalEvent) -> dict[str, Any]:
+        """Return the event in notification format, with a URL-encoded key, but with `s3:` before its name."""
+        return event_record(event, self.bucket, "") | {"eventName": EVENT_OF[event.kind]}
+
+    def minio_record(self, event: JournalEvent) -> dict[str, Any]:
+        """Return the event for MinIO's listen request, whose clients do not decode the key."""
+        record = self.record(event)
+        record["s3"]["object"]["key"] = event.key
+        return record
+
+    def bucket_record(self, name: str) -> dict[str, Any]:
+        """Return the record of `BUCKET_CREATED` or `BUCKET_REMOVED`."""
+        return bucket_event_record(name, self.bucket, datetime.now(UTC))
+
+    async def existing(self, objects: ObjectLister) -> AsyncIterator[list[ListedObject]]:
+        """Yield the existing objects that match the prefix and suffix, in non-empty batches."""
+        after: str | None = ""
+        while after is not None:
+            page = await objects.list_objects(self.bucket, prefix=self.prefix, after=after)
+            if listed := [each for each in page.objects if each.key.endswith(self.suffix)]:
+                yield listed
+            after = page.next_after

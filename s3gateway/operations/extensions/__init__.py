@@ -1,0 +1,1 @@
+"""The operations that Anvil adds to the S3 API."""

@@ -1,0 +1,138 @@
+"""Sends a response as ASGI messages, with backpressure.
+
+A small response is sent as two messages without a pause, so that the server can write them in one segment. If the body
+fails or ends early after the headers were sent, the response is left unfinished, which makes the server abort the
+connection.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import Any
+
+from starlette.types import Send
+
+from s3gateway.accounting import Outcome
+from s3gateway.admission.inflight import Flight
+from s3gateway.http.request import S3Request
+from s3gateway.http.response import Headers, Piece, Response
+from s3gateway.http.stream import ClientDisconnected, RequestStream
+from s3gateway.http.unread_body import Remainder, drain, remainder
+from s3gateway.settings import GatewaySettings
+
+_WITHOUT_LENGTH = frozenset({204, 304})
+_CLOSE = (b"connection", b"close")
+
+
+class ReplyCut(Exception):
+    """The body failed after the headers were sent. The caller must leave the response unfinished."""
+
+
+class Reply:
+    __slots__ = ("_flight", "_outcome", "_request", "_send", "_settings", "_stream")
+
+    def __init__(  # noqa: PLR0917  one caller, on the hot path
+        self,
+        send: Send,
+        request: S3Request,
+        stream: RequestStream,
+        flight: Flight,
+        outcome: Outcome,
+        settings: GatewaySettings,
+    ) -> None:
+        self._send = send
+        self._request = request
+        self._stream = stream
+        self._flight = flight
+        self._outcome = outcome
+        self._settings = settings
+
+    async def deliver(self, response: Response, headers: Headers) -> None:
+        """Send the response, adding Content-Length and Connection to `headers`.
+
+        Raises `ReplyCut` or `ClientDisconnected`.
+        """
+        if isinstance(response.body, bytes):
+            await self._deliver(response, headers)
+            return
+        try:
+            await self._deliver(response, headers)
+        finally:  # also where not even the head got through: the body may hold files open and have read ahead
+            close = getattr(response.body, "aclose", None)
+            if close is not None:
+                await close()
+
+    async def _deliver(self, response: Response, headers: Headers) -> None:
+        request, status, body = self._request, response.status, response.body
+        unread = Remainder.NOTHING
+        if not self._stream.finished:
+            unread = await remainder(request, self._stream, self._settings)
+        without_body = request.method == "HEAD"
+        length = response.content_length
+        if length is None and isinstance(body, bytes) and not without_body:
+            length = len(body)
+        if length is not None and status not in _WITHOUT_LENGTH:
+            headers.append((b"content-length", b"%d" % length))
+        if unread is not Remainder.NOTHING and request.http_version.startswith("1"):
+            headers.append(_CLOSE)
+        self._outcome.code = str(status)
+        await self._pass_on({"type": "http.response.start", "status": status, "headers": headers})
+        if isinstance(body, bytes):
+            await self._whole(b"" if without_body else body, unread)
+        else:
+            await (self._last(b"") if without_body else self._pieces(body, length))
+
+    async def _whole(self, body: bytes, unread: Remainder) -> None:
+        self._outcome.first_byte()
+        self._outcome.sent_bytes = len(body)
+        if unread is Remainder.SENT_ON and body:
+            # The client is still sending: let it see the reply before the connection is closed under it.
+            await self._pass_on({"type": "http.response.body", "body": body, "more_body": True})
+            await drain(self._stream, self._settings.drain_after_reply_bytes, self._settings.drain_seconds)
+            body = b""
+        await self._last(body)
+
+    async def _pieces(self, body: AsyncIterator[Piece], length: int | None) -> None:
+        """Stream the body, waiting for the client to consume earlier pieces. The last piece ends the response."""
+        outcome = self._outcome
+        last: Piece = b""
+        largest = sent = 0
+        try:
+            async for piece in body:
+                size = len(piece)
+                if not size:
+                    continue
+                if not sent:
+                    outcome.first_byte()
+                sent += size
+                largest = max(largest, size)
+                outcome.sent_bytes = sent
+                if length is not None and sent >= length:
+                    last = piece
+                    break
+                # It waits for what the client has not taken of the piece before, which was not larger.
+                await self._pass_on({"type": "http.response.body", "body": piece, "more_body": True}, largest)
+                del piece  # as `ObjectStore.read` asks
+        except ClientDisconnected:
+            raise
+        except Exception as error:
+            raise ReplyCut("the body failed after the headers were sent") from error
+        if length is not None and sent != length:
+            raise ReplyCut(f"{length} bytes were announced, the body has {sent}")
+        await self._last(last, largest)
+
+    async def _last(self, piece: Piece, waits_for: int = 0) -> None:
+        self._flight.landing = True
+        await self._pass_on({"type": "http.response.body", "body": piece, "more_body": False}, waits_for)
+
+    async def _pass_on(self, message: dict[str, Any], size: int = 0) -> None:
+        flight = self._flight
+        if flight.traffic is not None and flight.traffic.download is not None:
+            await flight.send_slowly(len(message.get("body", b"")))
+        flight.send_begins(size)
+        try:
+            await self._send(message)
+        except OSError as error:  # what ASGI servers raise once the client is gone
+            raise ClientDisconnected from error
+        flight.sending = False
+        flight.touch()

@@ -1,0 +1,50 @@
+"""The fork server for queries, which preloads DuckDB and the SQL parser.
+
+Forking starts a query within milliseconds and isolates its memory, so that a crash cannot affect other requests.
+"""
+
+from __future__ import annotations
+
+import os
+import select
+import socket
+import threading
+import traceback
+from contextlib import suppress
+from typing import Final, NoReturn
+
+from dataplane.runtime.sandbox.fork_loop import fork_for_each
+from s3gateway.select import engine
+from s3gateway.select.channel import FrameKind, Link
+
+BEAT_SECONDS: Final = 1.0
+
+
+def _serve(connection: socket.socket) -> NoReturn:
+    status = 1
+    try:
+        link = Link(connection)
+        threading.Thread(target=_watch, args=(connection, link), daemon=True).start()
+        engine.run(link)
+        status = 0
+    except ConnectionError:
+        pass  # the gateway has given it up
+    except Exception:
+        traceback.print_exc()
+        link.tell(FrameKind.REFUSED, b"InternalError\0")
+    finally:
+        os._exit(status)  # without waiting for threads that still read
+
+
+def _watch(connection: socket.socket, link: Link) -> None:
+    """Send a heartbeat every second, and exit the process when the gateway closes the connection."""
+    poll = select.poll()
+    poll.register(connection, select.POLLRDHUP)
+    with suppress(OSError):
+        while not poll.poll(BEAT_SECONDS * 1000):
+            link.tell(FrameKind.COUNTED, link.counted())
+    os._exit(1)
+
+
+if __name__ == "__main__":
+    fork_for_each(_serve)

@@ -1,0 +1,228 @@
+"""Presents the queried object to DuckDB as a sequential file of records or as a random-access file.
+
+This module decompresses the object, aligns a scan range to record boundaries, and reads the CSV header. Nothing is
+written to disk.
+"""
+
+from __future__ import annotations
+
+import bz2
+import codecs
+import csv
+import gzip
+import io
+import os
+import zlib
+from collections.abc import Callable, Iterator
+from typing import IO, Any, Final
+
+from s3gateway.select.channel import Link
+from s3gateway.select.errors import Refused
+from s3gateway.select.selection import CsvInput, Selection
+
+ASKED_BYTES: Final = 2 << 20
+PIECE_BYTES: Final = 256 << 10
+MAX_HEAD_BYTES: Final = 1 << 20
+"""AWS's maximum record size, which limits how much is read to find the first record."""
+
+
+class RemoteFile(io.RawIOBase):
+    """A seekable file that fetches the object's bytes in [start, stop) from the gateway on demand."""
+
+    def __init__(self, link: Link, start: int, stop: int) -> None:
+        self._link, self._start, self._stop = link, start, stop
+        self._position = start
+
+    def readable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET, /) -> int:
+        origin = {os.SEEK_SET: self._start, os.SEEK_CUR: self._position, os.SEEK_END: self._stop}[whence]
+        self._position = min(max(origin + offset, self._start), self._stop)
+        return self.tell()
+
+    def tell(self) -> int:
+        return self._position - self._start
+
+    def readinto(self, buffer: memoryview, /) -> int:  # type: ignore[override]
+        data = self._link.read(self._position, min(self._position + len(buffer), self._stop))
+        buffer[: len(data)] = data
+        self._position += len(data)
+        return len(data)
+
+
+class PieceFile(io.RawIOBase):
+    """A file backed by an iterator of pieces, which can be read only once and sequentially."""
+
+    def __init__(self, pieces: Iterator[bytes], feed: Feed) -> None:
+        self._pieces, self._feed = pieces, feed
+        self._ahead = b""
+        self._position = 0
+
+    def readable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, _whence: int = os.SEEK_SET, /) -> int:
+        if offset != self._position:
+            raise OSError(f"cannot go from {self._position} to {offset}")
+        return offset
+
+    def tell(self) -> int:
+        return self._position
+
+    def read(self, size: int = -1, /) -> bytes:
+        found, length = [self._ahead], len(self._ahead)
+        try:
+            while length < size and (piece := next(self._pieces, b"")):
+                found.append(piece)
+                length += len(piece)
+        except Refused as refusal:
+            self._feed.failure = refusal
+            raise OSError(refusal.code) from None
+        data = b"".join(found)
+        self._ahead = data[size:]
+        self._position += min(size, length)
+        return data[:size]
+
+
+class Feed:
+    """The decompressed data of a CSV or JSON object, which can be read repeatedly."""
+
+    def __init__(self, link: Link, selection: Selection, size: int) -> None:
+        self._link, self._selection, self._size = link, selection, size
+        self.failure: Refused | None = None
+        """The error that ended the last read early, if any."""
+        self.file: io.RawIOBase = RemoteFile(link, 0, size)
+        self.file_bytes = size
+        """The size of `file`, the only file that DuckDB can open."""
+
+    def forget(self) -> None:
+        """Reset the byte counters before the data is read again, so that it is counted only once."""
+        self._link.scanned_bytes = self._link.processed_bytes = 0
+
+    @property
+    def from_beginning(self) -> bool:
+        """Whether the scan includes the first record."""
+        scan = self._selection.scan_range
+        return scan is None or scan.within(self._size)[0] == 0
+
+    def open(self) -> Iterator[bytes]:
+        """Yield the decompressed data. With a scan range, yield only the whole records that start within it."""
+        scan = self._selection.scan_range
+        if scan is None:
+            yield from self._plain(0, self._size)
+            return
+        start, stop = scan.within(self._size)
+        if start >= self._size:
+            raise Refused("InvalidScanRange", f"The object has {self._size} bytes.")
+        delimiter = self._delimiter()
+        first = 0 if not start else self._after_delimiter(start - 1, delimiter)
+        yield from self._plain(first, max(first, self._after_delimiter(stop - 1, delimiter)))
+
+    def head(self) -> bytes:
+        """Return the first bytes of the decompressed object, regardless of the scan range."""
+        pieces, length = [], 0
+        for piece in self._plain(0, self._size, ask_bytes=PIECE_BYTES):
+            pieces.append(piece)
+            length += len(piece)
+            if length >= MAX_HEAD_BYTES:
+                break
+        self._link.processed_bytes -= length
+        return b"".join(pieces)
+
+    def into_file(self, pieces: Iterator[bytes], skipped: int) -> None:
+        """Expose `pieces` to DuckDB as a file. It frees data that it has read from a file, but not from a pipe.
+
+        DuckDB needs the size in advance, so compressed data or a scan range is first read once to measure it. `skipped`
+        is the number of bytes that were left out of `pieces`.
+        """
+        self.failure = None
+        size = self._size
+        if self._selection.compression != "NONE" or self._selection.scan_range is not None:
+            size = sum(map(len, self.open()))
+            self.forget()
+        self.file, self.file_bytes = PieceFile(pieces, self), max(0, size - skipped)
+
+    def _delimiter(self) -> bytes:
+        source = self._selection.source
+        return source.record_delimiter.encode() if isinstance(source, CsvInput) else b"\n"
+
+    def _after_delimiter(self, position: int, delimiter: bytes) -> int:
+        """Return the offset just after the record that contains the byte at `position`."""
+        tail = b""
+        while position < self._size:
+            data = self._link.read(position, min(position + PIECE_BYTES, self._size))
+            found = (tail + data).find(delimiter)
+            if found >= 0:
+                return position - len(tail) + found + len(delimiter)
+            position += len(data)
+            tail = data[len(data) - len(delimiter) + 1 :]
+        return self._size
+
+    def _plain(self, start: int, stop: int, ask_bytes: int = ASKED_BYTES) -> Iterator[bytes]:
+        compressed = io.BufferedReader(RemoteFile(self._link, start, stop), ask_bytes)
+        opened: IO[bytes] = _OPENERS[self._selection.compression](compressed)
+        while piece := _decompressed(opened):
+            self._link.processed_bytes += len(piece)
+            yield piece
+
+
+_OPENERS: Final[dict[str, Callable[[Any], Any]]] = {
+    "NONE": lambda file: file,
+    "GZIP": lambda file: gzip.GzipFile(fileobj=file),
+    "BZIP2": bz2.BZ2File,
+}
+
+
+def _decompressed(file: IO[bytes]) -> bytes:
+    try:
+        return file.read(PIECE_BYTES)
+    except ConnectionError:
+        raise
+    except EOFError:
+        raise Refused("TruncatedInput") from None
+    except (OSError, zlib.error):
+        raise Refused("InvalidCompressionFormat") from None
+
+
+def first_record(head: bytes, source: CsvInput) -> tuple[list[str], int]:
+    """Return the fields of the first CSV record and the offset of the second. Records must end with line feeds."""
+    consumed = 0
+    if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        raise Refused("InvalidTextEncoding", "The object is UTF-16: save it as UTF-8.")
+
+    def lines() -> Iterator[str]:
+        nonlocal consumed
+        in_record = False
+        for line in io.BytesIO(head):
+            consumed += len(line)
+            text = line.decode("utf-8-sig", "replace")
+            if in_record or (text.strip() and not (source.comment and text.startswith(source.comment))):
+                in_record = True
+                yield text
+
+    csv.field_size_limit(2 * MAX_HEAD_BYTES)
+    doubled = source.escape == source.quote
+    reader = csv.reader(
+        lines(),
+        delimiter=source.field_delimiter,
+        quotechar=source.quote or None,
+        quoting=csv.QUOTE_MINIMAL if source.quote else csv.QUOTE_NONE,
+        doublequote=doubled,
+        escapechar=None if doubled or not source.escape else source.escape,
+    )
+    try:
+        fields = next(reader, [])
+    except csv.Error as error:
+        if b"\r" in head and b"\n" not in head:
+            raise Refused("CSVParsingError", "Its lines end in CR alone: say so in RecordDelimiter (&#13;).") from None
+        raise Refused("CSVParsingError", str(error)) from None
+    if consumed >= MAX_HEAD_BYTES:
+        raise Refused("OverMaxRecordSize", "The first record has no end.")
+    return fields, consumed

@@ -1,0 +1,100 @@
+"""Validates and normalises the configuration documents that Anvil stores and returns but does not act on."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from dataplane.contracts.values import DocumentKind
+from s3gateway.http.errors import S3Error
+from s3gateway.xml.reader import Element
+from s3gateway.xml.writer import XmlWriter
+
+
+@dataclass(frozen=True, slots=True)
+class KeptForm:
+    root: str
+    required: tuple[str, ...]
+    """The required children of the root element."""
+    choices: Mapping[str, frozenset[str]]
+    """The allowed values for children of the root element, by name."""
+    absent: str = "NoSuchConfiguration"
+    """The error code to return if no document is stored, or "" if a default applies."""
+    default: str = ""
+    """The XML content of the default document."""
+
+
+_TRUTH: Final = frozenset(("true", "false"))
+_STATUS: Final = frozenset(("Enabled", "Disabled"))
+
+FORMS: Final[Mapping[DocumentKind, KeptForm]] = {
+    DocumentKind.ACCELERATE: KeptForm(
+        "AccelerateConfiguration", ("Status",), {"Status": frozenset(("Enabled", "Suspended"))}, absent=""
+    ),
+    DocumentKind.ANALYTICS: KeptForm("AnalyticsConfiguration", ("Id", "StorageClassAnalysis"), {}),
+    DocumentKind.INTELLIGENT_TIERING: KeptForm(
+        "IntelligentTieringConfiguration", ("Id", "Status", "Tiering"), {"Status": _STATUS}
+    ),
+    DocumentKind.INVENTORY: KeptForm(
+        "InventoryConfiguration",
+        ("Id", "IsEnabled", "IncludedObjectVersions", "Schedule", "Destination"),
+        {"IsEnabled": _TRUTH, "IncludedObjectVersions": frozenset(("All", "Current"))},
+    ),
+    DocumentKind.METRICS: KeptForm("MetricsConfiguration", ("Id",), {}),
+    DocumentKind.REQUEST_PAYMENT: KeptForm(
+        "RequestPaymentConfiguration",
+        ("Payer",),
+        {"Payer": frozenset(("BucketOwner", "Requester"))},
+        absent="",
+        default="<Payer>BucketOwner</Payer>",
+    ),
+}
+
+
+def kept_document(form: KeptForm, root: Element, name: str) -> bytes:
+    """Validate a document and return its normalised XML.
+
+    `name` is the ID in the request, or "" if this kind has no IDs. Raises MalformedXML, or InvalidArgument if the
+    document has a different ID.
+    """
+    present = {child.name: child.text.strip() for child in root.children}
+    if (
+        root.name != form.root
+        or any(required not in present for required in form.required)
+        or any(element in present and present[element] not in known for element, known in form.choices.items())
+    ):
+        raise S3Error("MalformedXML")
+    if name and present["Id"] != name:
+        raise S3Error("InvalidArgument", fields={"ArgumentName": "id", "ArgumentValue": name})
+    xml = XmlWriter(form.root)
+    _write(xml, root.children)
+    return xml.document()
+
+
+def default_document(form: KeptForm) -> bytes:
+    xml = XmlWriter(form.root)
+    xml.raw(form.default)
+    return xml.document()
+
+
+def kept_page(form: KeptForm, documents: Iterable[Element], token: str, next_token: str) -> bytes:
+    xml = XmlWriter(f"List{form.root}sResult")
+    xml.optional("ContinuationToken", token or None)
+    for root in documents:
+        xml.open(form.root)
+        _write(xml, root.children)
+        xml.close(form.root)
+    xml.flag("IsTruncated", bool(next_token))
+    xml.optional("NextContinuationToken", next_token or None)
+    return xml.document()
+
+
+def _write(xml: XmlWriter, elements: Iterable[Element]) -> None:
+    for element in elements:
+        if element.children:
+            xml.open(element.name)
+            _write(xml, element.children)
+            xml.close(element.name)
+        else:
+            xml.text(element.name, element.text)

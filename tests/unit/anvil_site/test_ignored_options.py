@@ -1,0 +1,41 @@
+"""What is set in vain is told, with what to do instead."""
+
+from __future__ import annotations
+
+from anvil_site.configuration.ignored_options import idle_options
+from anvil_site.configuration.option_sources import load_options
+
+GIVEN = {
+    "GLOBAL_DATABASE_URL": "postgresql://anvil:pw@db/global",
+    "REGIONAL_DATABASE_URL": "postgresql://anvil:pw@db/regional",
+    "JWT_SECRET": "0123456789abcdefghij",
+    "ANVIL_SECRET_ENCRYPTION_KEY": "0123456789abcdef" * 4,
+    "STORAGE_PATH": "/srv/anvil",
+}
+
+
+def told(environ: dict[str, str]) -> list[str]:
+    options = load_options(environ)
+    return idle_options(environ, options, embedded=options.embedded_database)
+
+
+def test_nothing_is_said_of_what_works() -> None:
+    assert told(GIVEN) == []
+
+
+def test_a_single_database_url_is_not_taken_silently() -> None:
+    alone = {"STORAGE_PATH": "/srv/anvil", "DATABASE_URL": "postgres://u:hunter2@db/app"}
+    [line] = told(alone)
+    assert line.startswith("DATABASE_URL is ignored: this node runs its own PostgreSQL.")
+    assert "GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL" in line
+    assert "hunter2" not in line
+    [line] = told(GIVEN | {"DATABASE_URL": "postgres://db/app"})
+    assert "uses the databases of its own options" in line
+
+
+def test_only_a_replica_of_the_regional_database_is_read_from() -> None:
+    [line] = told(
+        GIVEN | {f"{name}_DATABASE_REPLICA_URL": "postgres://u:hunter2@r/x" for name in ("GLOBAL", "REGIONAL")}
+    )
+    assert line.startswith("GLOBAL_DATABASE_REPLICA_URL has no effect")
+    assert "hunter2" not in line

@@ -1,0 +1,77 @@
+"""Which updates a replica at a remote needs, and the stored state of a version."""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from dataplane.contracts.values import LockMode, Retention
+from dataplane.replication.replica_state import (
+    Attribute,
+    Attributes,
+    Replica,
+    ReplicaState,
+    Update,
+    read_state,
+    updates,
+    write_state,
+)
+
+NOW = datetime(2026, 1, 1, tzinfo=UTC)
+NONE, HELD, LIFTED = Attributes(), Attributes(legal_hold=True), Attributes(legal_hold=False)
+
+
+def kept(days: float, mode: LockMode = LockMode.GOVERNANCE) -> Attributes:
+    return Attributes(retention=Retention(mode, NOW + timedelta(days=days)))
+
+
+@pytest.mark.parametrize(
+    ("wanted", "sent", "seen", "is_sent"),
+    [
+        (HELD, NONE, NONE, True),
+        (HELD, HELD, HELD, False),
+        (HELD, HELD, NONE, True),  # It was lifted at the remote.
+        (HELD, HELD, None, False),
+        (LIFTED, HELD, HELD, True),
+        (LIFTED, HELD, None, True),
+        (LIFTED, LIFTED, HELD, False),  # The remote's own hold stays.
+        (NONE, NONE, HELD, False),
+    ],
+)
+def test_legal_holds(wanted: Attributes, sent: Attributes, seen: Attributes | None, is_sent: bool) -> None:
+    assert updates(wanted, sent, seen, (), NOW) == [Update(Attribute.LEGAL_HOLD)] * is_sent
+
+
+@pytest.mark.parametrize(
+    ("wanted", "seen", "expected", "bypass"),
+    [
+        (kept(2), kept(1), kept(2), False),
+        (kept(2), kept(-1, LockMode.COMPLIANCE), kept(2), False),
+        (kept(1, LockMode.COMPLIANCE), kept(2), kept(2, LockMode.COMPLIANCE), True),
+        (kept(1), kept(2), None, False),
+        (kept(1.000001), kept(1), None, False),  # The remote rounded the date.
+        (kept(-1), NONE, None, False),
+        (NONE, kept(1), None, False),
+    ],
+)
+def test_a_retention_only_gets_stronger(
+    wanted: Attributes, seen: Attributes, expected: Attributes | None, bypass: bool
+) -> None:
+    found = updates(wanted, seen, seen, (), NOW)
+    assert found == ([] if expected is None else [Update(Attribute.RETENTION, expected.retention, bypass)])
+
+
+def test_an_unconfirmed_update_is_undone_if_the_original_changed_back() -> None:
+    found = updates(LIFTED, LIFTED, None, {Attribute.ACL, Attribute.TAGS, Attribute.LEGAL_HOLD}, NOW)
+    assert [each.attribute for each in found] == [Attribute.LEGAL_HOLD, Attribute.ACL, Attribute.TAGS]
+
+
+def test_the_state_comes_back_as_it_was_stored() -> None:
+    sent = Attributes(False, kept(1).retention, "public-read", "digest")
+    full = Replica(("1", "2"), sent, frozenset((Attribute.ACL,)), True, ("A sentence.",))
+    state = ReplicaState({"far:b": full, "b": Replica(sent=NONE), "c": Replica()}, True, True, True, "A reason.")
+    assert read_state(json.loads(json.dumps(write_state(state))), was_completed=False) == state
+    assert read_state(None, was_completed=True).untracked
+    assert write_state(read_state(None, was_completed=False)) is None
