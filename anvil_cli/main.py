@@ -37,15 +37,15 @@ def main(argv: Sequence[str], others: Words | None = None) -> int:
         status = _run(arguments, others or {})
         sys.stdout.flush()
     except CommandFailed as error:
-        lines = map(shown, str(error).split("\n"))  # a store's message can repeat a key
+        lines = map(shown, str(error).split("\n"))  # A store's message may contain a key.
         sys.stderr.write("anvil: " + "\n".join(lines) + "\n")
         return error.status
-    except BrokenPipeError:  # `| head` has read enough
+    except BrokenPipeError:  # The reader, such as `head`, has closed the pipe.
         os._exit(PIPE_CLOSED)
-    except OSError as error:  # of the output, or of a file that names aliases
+    except OSError as error:  # Writing the output or accessing the alias file failed.
         sys.stderr.write(f"anvil: {error}\n")
         return FAILED
-    except KeyboardInterrupt:  # threads may wait for the network; what has arrived stays for the next time
+    except KeyboardInterrupt:  # Exit without waiting for threads. Completed parts are kept for resuming.
         goes_on = arguments.command in ("cp", "mv", "sync")
         hint = "; the same command goes on with the parts that are there" if goes_on else ""
         sys.stderr.write(f"\nanvil: interrupted{hint}\n")
@@ -62,7 +62,8 @@ def parse(argv: Sequence[str]) -> Namespace:
     """
     whole = parser()
     own = _commands_below(whole).get(argv[0]) if argv else None
-    if own is None or "--" in argv or _commands_below(own):  # of `alias set`, the verb takes the arguments
+    # In commands such as `alias set`, the subcommand parses the arguments.
+    if own is None or "--" in argv or _commands_below(own):
         return whole.parse_args(argv)
     return own.parse_intermixed_args(argv[1:], Namespace(command=argv[0]))
 
@@ -96,7 +97,7 @@ def _run(arguments: Namespace, others: Words) -> int:
             return _loaded(_personaldb())(session, arguments) or 0
         chosen = Chosen(getattr(arguments, "rules", None) or ())
         status = _loaded(_command(arguments.command))(session, arguments, chosen)
-    except CommandFailed:  # not after an interrupt, which must not wait for the network
+    except CommandFailed:  # An interrupt skips this, because it must not wait for the network.
         session.close()
         raise
     finally:

@@ -38,7 +38,7 @@ def refuse_overlap(session: Session, source: Remote, target: Remote, *, deletes:
     if _are_nested(one.key, other.key) and _have_same_url(session, source, target):
         raise UsageMistaken(f"{names} overlap")
     if one.key == other.key or not _are_nested(as_path(one.key), as_path(other.key)):
-        return  # in a mirror, every object goes to its own name
+        return  # Equal or disjoint prefixes cannot make one object overwrite another.
     sample = next((found.key for found in session.store(source).objects(one) if found.size), None)
     if sample is None:
         return

@@ -69,7 +69,7 @@ class _Pattern:
             raise UsageMistaken(f"{rule} matches nothing: write a name or path below the source, such as 'logs/*.gz'")
         self._folders_only = written.endswith("/")
         self._at_any_depth = anchor is None and "/" not in text
-        # `**/` also stands for no folder at all, and a name with brackets matches itself.
+        # `**/` also matches zero folders, and a name with brackets matches itself.
         globs = {text, re.sub(r"(?<![^/])\*\*/", "", text), written.rstrip("/")}
         self._match = re.compile("|".join([*map(translate, sorted(globs)), re.escape(text) + r"\Z"])).match
 

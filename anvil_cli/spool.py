@@ -17,7 +17,7 @@ class Spool:
     """A sorted, disk-backed collection of entries. Use it as a context manager and from a single thread."""
 
     def __init__(self) -> None:
-        self._database = sqlite3.connect("")  # SQLite's name for a temporary database, which overflows to disk
+        self._database = sqlite3.connect("")  # An empty name creates a temporary database, which spills to disk.
         self._database.execute("PRAGMA journal_mode = OFF")
         self._database.execute(
             "CREATE TABLE entries (name, origin, size, modified, etag, may_be_link, PRIMARY KEY (name, origin))"

@@ -103,7 +103,7 @@ class Limits:
     acknowledgement. Refusing such an upload fails it in Go's transport, and therefore Caddy, with "cannot rewind body".
     """
 
-    # Floods: tokens of a bucket, and how many come back per second
+    # Flood limits: token bucket sizes and refill rates
     control_burst: int = 1000
     control_per_second: float = 200.0
     """The allowed rate of SETTINGS, PING, PRIORITY, unknown frames, empty DATA and frames for closed streams."""

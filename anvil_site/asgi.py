@@ -56,7 +56,7 @@ def api_application(
         elif scope["method"] == "POST" and _is_grpc_call(scope):
             await _grpc_refusal()(scope, receive, send)
         elif scope["path"] == EVALUATION_PATH and scope["method"] == "POST" and not scope["query_string"]:
-            await evaluations(scope, receive, send)  # no operation of S3 POSTs to a key without a query
+            await evaluations(scope, receive, send)  # No S3 operation POSTs to a key without a query string.
         else:
             await gateway(scope, receive, send)
 

@@ -22,7 +22,7 @@ _SECBIT_NO_SETUID_FIXUP = 1 << 2
 _CAP_DAC_READ_SEARCH = 2
 _LINUX_CAPABILITY_VERSION_3 = 0x20080522
 
-# Loaded before any fork: dlopen takes locks that a forked child must not wait for.
+# Load libc before any fork, because dlopen takes locks that a forked child must not wait for.
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -95,9 +95,9 @@ def before_exec(
     def prepare() -> None:
         if account is not None:
             _give_up_root(account, keep_search=search_all_paths)
-        # After setuid, which clears it.
+        # Set the death signal after setuid, which clears it.
         _check(_libc.prctl(_PR_SET_PDEATHSIG, int(death_signal), 0, 0, 0))
-        if os.getppid() != parent_pid:  # it died before the line above
+        if os.getppid() != parent_pid:  # The parent died before the signal was set.
             os._exit(1)
 
     return prepare
@@ -106,8 +106,8 @@ def before_exec(
 def _give_up_root(account: Account, *, keep_search: bool) -> None:
     if keep_search:
         _check(_libc.prctl(_PR_SET_KEEPCAPS, 1, 0, 0, 0))
-        # Else access(2) ignores the capability, and initdb does not find `postgres` beside itself in a checkout below
-        # /root. Not checked: without CAP_SETPCAP all but that still works.
+        # Without this, access(2) ignores the capability and initdb cannot find `postgres` in a checkout under /root.
+        # The result is ignored, because everything else works without CAP_SETPCAP.
         _libc.prctl(_PR_SET_SECUREBITS, _SECBIT_NO_SETUID_FIXUP, 0, 0, 0)
     os.setgroups([])
     os.setgid(account.gid)

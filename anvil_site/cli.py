@@ -90,7 +90,7 @@ def main(argv: Sequence[str] | None = None) -> None:
             sys.stdout.write(f"anvil {__version__}\n")
             return
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
-    gc.disable()  # imports leave no garbage, and looking for it took a tenth of a command's time
+    gc.disable()  # Imports create no garbage, and collection took a tenth of a command's time.
     _read_arguments(arguments)
     if needs_database(arguments):
         _connect(arguments[0])
@@ -104,13 +104,13 @@ def main(argv: Sequence[str] | None = None) -> None:
         ManagementUtility(["anvil", *arguments]).execute()
     except KeyboardInterrupt:
         sys.exit(INTERRUPTED)
-    except BrokenPipeError:  # `| head` has read enough
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # what is still buffered has nowhere to go
+    except BrokenPipeError:  # The reader, such as `head`, has closed the pipe.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # Discard any buffered output.
         sys.exit(PIPE_CLOSED)
 
 
 def _run_for_user(arguments: Sequence[str]) -> NoReturn:
-    gc.disable()  # until the command is loaded
+    gc.disable()  # Collection resumes once the command is loaded.
     from anvil_cli.main import main as run  # noqa: PLC0415 - a node does without
 
     sys.exit(run(arguments, _following_words() if arguments[0] == "completion" else None))
@@ -237,7 +237,7 @@ def _connect(command: str) -> None:
     django.setup()
     install_deployment(options)
     if given.embedded_database and not is_served and (is_new or command != MIGRATE):
-        # The last node there was an older one, or none: the command finds the tables that it would find later.
+        # The database may be new or from an older version, so migrate it as a node would.
         from anvil_site.node.start.provisioning import migrate  # noqa: PLC0415
 
         migrate(urls_by_alias(options))
@@ -250,7 +250,7 @@ def _is_served(layout: Layout) -> bool:
     try:
         os.kill(read_running_node(layout).pid, 0)
     except PermissionError:
-        return True  # as another account
+        return True  # The node runs under another account.
     except (OSError, ValueError):
         return False
     return True

@@ -29,13 +29,13 @@ def create_private(path: Path, content: bytes) -> bytes:
     if not path.exists():
         temporary = _written(path, content)
         try:
-            os.link(temporary, path)  # unlike a rename it replaces nothing
+            os.link(temporary, path)  # Unlike a rename, a link never replaces an existing file.
         except FileExistsError:
             pass
         finally:
             temporary.unlink()
         hit("node.file_renamed")
-    # Also where it was there: whoever made it may have been killed before this.
+    # Sync even if the file existed, because its creator may have been killed before syncing.
     sync_directory(path.parent)
     return path.read_bytes()
 

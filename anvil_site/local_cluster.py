@@ -87,7 +87,7 @@ class Node:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                start_new_session=True,  # a Ctrl-C in the terminal is for this process, which passes it on
+                start_new_session=True,  # Ctrl-C must reach only this process, which passes it on.
                 preexec_fn=before_exec(signal.SIGTERM),  # noqa: PLW1509
             )
 
@@ -143,7 +143,7 @@ class LocalCluster:
     def _make_ready(self) -> None:
         """Create the databases, tables, secrets and first app, and write each node's env file."""
         create_databases(self._postgres.url("postgres"))
-        for variable in _variables():  # what this terminal set for some other node
+        for variable in _variables():  # The shell may have set options for another node.
             os.environ.pop(variable, None)
         urls = self._postgres.url(GLOBAL_DATABASE), self._postgres.url(REGIONAL_DATABASE)
         options = use_embedded(self._layout, *urls)

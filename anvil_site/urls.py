@@ -8,7 +8,7 @@ from django.views.generic import RedirectView
 
 from control.sign_in_page import sign_in_page
 
-# Here rather than when Django is set up: only a process that serves the console pays for loading it.
+# Autodiscover here, so that only processes that serve the console load it.
 admin.autodiscover()
 
 handler500 = "control.api.problems.server_error"

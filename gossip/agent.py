@@ -135,7 +135,7 @@ class Agent:
                     joining.cancel()
                     await self._leave()
                 finally:
-                    self._runs = False  # a group that ends takes no more tasks
+                    self._runs = False  # A task group that is exiting accepts no new tasks.
                 raise _Left
         except* _Left:
             pass

@@ -55,7 +55,7 @@ def load_view(line: bytes) -> View:
     try:
         document = json.loads(line)
         members = [SeenMember(**{**each, "addresses": tuple(each["addresses"])}) for each in document["members"]]
-        # A node that has not been started again since its upgrade says nothing of those apart.
+        # A node that still runs an older release omits `apart`.
         return View(tuple(members), document["waiting"], tuple(document.get("apart", ())))
     except (KeyError, TypeError) as error:
         raise ValueError(f"a view of a cluster of another version: {error!r}") from error

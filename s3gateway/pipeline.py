@@ -112,7 +112,7 @@ class Pipeline:
             if principal is not None:
                 flight.belongs_to(principal.tenant_id, principal.tenant_name, principal.rates)
             if request.headers is not headers and COPY_SOURCE in request.headers:
-                # A presigned URL carries headers in its query: it may have meant a copy.
+                # A presigned URL can carry the copy source header in its query, so route the request again.
                 operation = context.operation = self._router.match(request, operation.scope)
             if operation.needs_bucket:
                 await self._find_bucket(call, operation)
@@ -163,7 +163,8 @@ class Pipeline:
         searches, bucket = self._services.searches, call.context.bucket
         if searches is not None and bucket is not None and operation.name in _CHANGING:
             change = await searches.fence.after_write(bucket.id)
-            if change is not None and isinstance(response.body, bytes):  # else it is still being done
+            # A streamed response means that the write is still running.
+            if change is not None and isinstance(response.body, bytes):
                 response.headers.append((b"x-anvil-change", b"%d" % change))
         return response
 
@@ -211,7 +212,7 @@ class Pipeline:
         try:
             return reply_headers(context.request, await self._cors_rules(context))
         except (DomainError, S3Error):
-            return []  # the reply itself matters more, and may just say that the database is away
+            return []  # Send the response anyway; it may be reporting the same failure.
 
     async def _cors_rules(self, context: RequestContext) -> str | None:
         if not context.bucket_name:
@@ -225,7 +226,7 @@ class Pipeline:
         if bucket.region != self._settings.region and not operation.any_region:
             raise ElsewhereError(bucket.region, redirect(bucket, self._settings))
         context.bucket = bucket
-        if context.principal is None:  # whoever it is, it is the owner who let him in
+        if context.principal is None:  # Anonymous requests count against the bucket's owner.
             call.flight.belongs_to(bucket.tenant_id, bucket.tenant_name, bucket.rates)
         if EXPECTED_OWNER in context.request.headers:
             check_expected_owner(context.request, bucket)

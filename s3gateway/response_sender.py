@@ -57,7 +57,7 @@ class Reply:
             return
         try:
             await self._deliver(response, headers)
-        finally:  # also where not even the head got through: the body may hold files open and have read ahead
+        finally:  # Close the body even if the headers were not sent, because it may hold open files and buffers.
             close = getattr(response.body, "aclose", None)
             if close is not None:
                 await close()
@@ -86,7 +86,7 @@ class Reply:
         self._outcome.first_byte()
         self._outcome.sent_bytes = len(body)
         if unread is Remainder.SENT_ON and body:
-            # The client is still sending: let it see the reply before the connection is closed under it.
+            # The client is still sending, so let it see the response before the connection closes.
             await self._pass_on({"type": "http.response.body", "body": body, "more_body": True})
             await drain(self._stream, self._settings.drain_after_reply_bytes, self._settings.drain_seconds)
             body = b""
@@ -110,9 +110,9 @@ class Reply:
                 if length is not None and sent >= length:
                     last = piece
                     break
-                # It waits for what the client has not taken of the piece before, which was not larger.
+                # This waits for the client to consume the previous piece, which has at most `largest` bytes.
                 await self._pass_on({"type": "http.response.body", "body": piece, "more_body": True}, largest)
-                del piece  # as `ObjectStore.read` asks
+                del piece  # `ObjectStore.read` requires this.
         except ClientDisconnected:
             raise
         except Exception as error:
@@ -132,7 +132,7 @@ class Reply:
         flight.send_begins(size)
         try:
             await self._send(message)
-        except OSError as error:  # what ASGI servers raise once the client is gone
+        except OSError as error:  # ASGI servers raise this after a disconnect.
             raise ClientDisconnected from error
         flight.sending = False
         flight.touch()

@@ -54,7 +54,7 @@ class Copier:
             raise UsageMistaken("--content-type cannot be stored with a file: leave it out")
         for location in (source, target):
             if isinstance(location, Remote):
-                self.session.store(location)  # resolves the endpoint and its credentials once, before threads need them
+                self.session.store(location)  # Resolve the endpoint and its credentials before threads need them.
 
     def check_folders(self, source: Location, target: Location, *, deletes: bool) -> None:
         if isinstance(source, Remote) and isinstance(target, Remote):
@@ -87,7 +87,8 @@ class Copier:
             raise
         except (OSError, CommandFailed) as error:
             self.has_failed = True
-            is_unfit = isinstance(error, OSError) and error.errno == errno.EINVAL  # `:` and others on Windows disks
+            # Windows file systems reject `:` and other characters.
+            is_unfit = isinstance(error, OSError) and error.errno == errno.EINVAL
             reason: object = "the disk does not allow this name: copy it alone, with another" if is_unfit else error
             if isinstance(error, Refused) and error.http_status == 412:
                 reason = f"it changed while it was copied ({error}): run the command again"
@@ -171,7 +172,7 @@ class Copier:
 
     def _download(self, source: Remote, found: StoredObject, path: str) -> None:
         downloader, advance = self.session.downloader(source), self.session.output.advance
-        if source.place.key.endswith("/") and not found.size:  # a folder marker
+        if source.place.key.endswith("/") and not found.size:  # This is a folder marker.
             Path(path).mkdir(exist_ok=True)
         elif not _is_special(path):
             downloader.file(source.place, found, path, advance, is_only_copy=self.moves)
@@ -206,7 +207,7 @@ class Copier:
         if version_of(description) != version_of(copied):
             raise CommandFailed(_SOURCE_CHANGED)
         if description.header(LINK_HEADER) and (link := store.listed(source.place)) and not link.size:
-            found = link  # HEAD describes the link's target, but the condition is about the link
+            found = link  # HEAD describes the link's target, but the condition applies to the link.
         remove_object(store, source.place, "" if source.place.key.endswith("/") and not found.size else found.etag)
 
 
@@ -232,6 +233,6 @@ def _is_special(path: str) -> bool:
     """Return whether this is a pipe or a device, such as /dev/null, which must never be replaced."""
     try:
         mode = os.stat(path).st_mode  # noqa: PTH116 - pathlib takes longer than the call
-    except OSError:  # opening the file reports anything worse than a missing file
+    except OSError:  # Opening the file reports any error other than a missing file.
         return False
     return not stat.S_ISREG(mode) and not stat.S_ISDIR(mode)

@@ -93,7 +93,7 @@ def _run_planned(copier: Copier, sources: Sequence[_Source], task: Callable[[_So
                     f"{shown(str(first))} and {shown(str(second))} would both become {shown(entry.name)} in the "
                     "target: copy them to different folders"
                 )
-        for are_links in (True, False):  # a link must be moved while its target is still there
+        for are_links in (True, False):  # A link must be moved while its target still exists.
             copier.session.run(
                 task(sources[origin], entry) for origin, entry in spool.with_origins() if entry.may_be_link == are_links
             )

@@ -139,7 +139,7 @@ class Sync:
         if isinstance(self._target, Local):
             path, root = Path(self._target.path, link.name), Path(self._target.path).resolve()
             end = path.resolve()
-            if (path.parent / path.readlink()).is_symlink():  # any link of a chain may be removed
+            if (path.parent / path.readlink()).is_symlink():  # Any link in a chain may be removed.
                 return True
             return end.is_relative_to(root) and self._is_absent(str(end.relative_to(root)))
         key, prefix = link_target(self._session, (self._target, link)), self._target.folder().place.key
@@ -169,7 +169,7 @@ class Sync:
         place = self._source.at(self._source.folder().place.key + name).place
         try:
             place.key.encode()
-        except UnicodeEncodeError:  # no key can have the name of this file
+        except UnicodeEncodeError:  # No key can have this file's name.
             return True
         return self._session.store(self._source).find(place) is None
 
@@ -181,7 +181,7 @@ class Sync:
             self._remove_implicit_folders(self._target, surplus, blocked)
             return
         for entry in surplus:
-            with suppress(OSError):  # the folder is not empty
+            with suppress(OSError):  # The folder is not empty.
                 for folder in reversed(parents(entry.name)):
                     if not sources.has_below(folder):
                         Path(self._target.path, folder).rmdir()

@@ -85,7 +85,7 @@ def _exactly(session: Session, asked: Remote, chosen: Chosen) -> Iterator[tuple[
     if not chosen(key):
         session.output.notice(f"{shown(str(asked))} is excluded")
         return iter(())
-    if store.find(asked.place) is None and store.listed(asked.place) is None:  # only listings show a broken link
+    if store.find(asked.place) is None and store.listed(asked.place) is None:  # Only listings show a broken link.
         hint = "patterns go with -r --include" if "*" in key else "what is below a folder needs -r"
         for other in other_spellings(key):
             if store.find(asked.at(other).place) is not None:

@@ -28,7 +28,7 @@ class Told(NamedTuple):
 
 def follow(endpoint: Endpoint, bucket: str, query: Sequence[tuple[str, str]], token: str) -> Iterator[Told]:
     """Yield a bucket's events indefinitely, reconnecting as needed. Raise `WatchRefused` on a permanent error."""
-    connection, failures = Connection(endpoint), 0  # a node says something each twenty seconds
+    connection, failures = Connection(endpoint), 0  # A node sends data at least every 20 seconds.
     while True:
         try:
             for told in _events(connection, bucket, [*query, *([("after", token)] if token else [])]):

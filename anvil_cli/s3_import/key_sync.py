@@ -98,7 +98,8 @@ class KeySync:
         key, is_present = listed.place.key, False
         record = journal.record(key, listed.version_id)
         if record is not None and record.matches_source(listed):
-            version = replace(version, derived_id=record.target_id)  # It depends on versions that may be gone.
+            # The derived id depends on versions that may have been deleted.
+            version = replace(version, derived_id=record.target_id)
         copy = journal.target(key, version.target_id) or journal.target(key, version.derived_id)
         with self.context.report.attempt(listed):
             if copy is None:
@@ -165,7 +166,7 @@ class KeySync:
             context.report.add(Outcome.CHANGED, listed, f"its version id is {copy.version_id}")
         wanted, present = self._source_attributes(listed), self._target_attributes(copy)
         if copy.version_id == NULL and copy.observed.modified != version.created.replace(microsecond=0):
-            # It has another date, so no import wrote it, and no import may replace it later.
+            # Its date differs, so no import wrote it and no import may replace it.
             if wanted != present:
                 raise ConflictError("the target has the same content with other tags or locks, which stay")
             context.report.count(Outcome.THERE)
@@ -249,7 +250,7 @@ class KeySync:
         if current is None or current == replaced or self._is_import(current):
             return current
         if not self._is_older(current, version):
-            return None  # The copy goes below it.
+            return None  # The copy becomes a noncurrent version.
         if not self.context.options.replace_older:
             raise ConflictError(
                 f"it would hide the older version {current.version_id}, which was written at the target; "

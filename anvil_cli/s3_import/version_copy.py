@@ -105,7 +105,7 @@ class Copier:
             return False
         if self.context.source_product.startswith("anvil"):
             return True
-        # Behind a proxy: the source answered with other content, although the version is still as it was listed.
+        # A proxy may hide the Server header. A link then shows as a listed empty version that returns content.
         is_followed = described(version.place.key, reply).size > 0
         listed = list_versions(self.context.source, version.place)
         same_key = takewhile(lambda each: each.place == version.place, listed)
@@ -178,7 +178,7 @@ class Copier:
 
 def _require_unchanged(version: Version, reply: Reply) -> None:
     found = described(version.place.key, reply)
-    # Some stores list an SSE-KMS object with another ETag than they send with it.
+    # Some stores list an SSE-KMS object with a different ETag from the one they send with it.
     is_same = found.etag == version.etag or (uses_kms(reply) and found.modified == int(version.modified.timestamp()))
     if not is_same or found.size != version.size:
         raise CommandFailed("it was overwritten at the source during the import; run the import again")

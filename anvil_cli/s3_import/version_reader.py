@@ -95,7 +95,7 @@ class Reader:
     def _part(self, number: int) -> tuple[int, Checksum | None]:
         reply = self.head(partNumber=str(number))
         length = int(reply.header("content-length") or 0)
-        if length == self.version.size and part_count(self.etag) > 1:  # SeaweedFS heeds partNumber only in a GET.
+        if length == self.version.size and part_count(self.etag) > 1:  # SeaweedFS honors partNumber only in a GET.
             return self._length_of_get(number), None
         return length, checksum_of(reply)
 

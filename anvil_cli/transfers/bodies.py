@@ -27,6 +27,6 @@ def write_at(descriptor: int, data: memoryview, position: int) -> None:
     while data:
         try:
             count = os.pwrite(descriptor, data, position)
-        except OSError as error:  # no fault of the connection: to ask again would not help
+        except OSError as error:  # This is not a network error, so a retry would not help.
             raise CommandFailed(f"the file cannot be written: {error}") from error
         data, position = data[count:], position + count

@@ -56,7 +56,7 @@ class Downloader:
         with locked_file(temporary_path, f"another process downloads {target}", 0o666) as file:
             self._large(place, found, file.fileno(), advance, is_only_copy)
             _finish(str(temporary_path), str(target), found)
-        for abandoned in target.parent.glob(f"{of_target}-*"):  # of what the object was before
+        for abandoned in target.parent.glob(f"{of_target}-*"):  # These are partial downloads of earlier versions.
             remove_unused(abandoned)
 
     def print(self, place: Place, found: StoredObject, output: BinaryIO) -> None:
@@ -90,7 +90,7 @@ class Downloader:
         _reserve(descriptor, found.size + len(whole))
         expected = of_whole(description, checksums.known()) if checksums.is_named(description.headers) else None
         if is_only_copy and expected is None:
-            marks = b""  # without a checksum, parts from before a crash cannot be trusted
+            marks = b""  # Without a checksum, parts from before a crash cannot be trusted.
 
         def receive(span: Span) -> tuple[int, int]:
             if marks[span.number - 1 : span.number] == _HERE:
@@ -211,7 +211,7 @@ def _reserve(descriptor: int, count: int) -> None:
         if error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
             raise CommandFailed(f"the file cannot be written: {error}") from error
     except AttributeError:
-        pass  # macOS has no such call
+        pass  # macOS has no posix_fallocate.
 
 
 def _digest(*texts: str) -> str:

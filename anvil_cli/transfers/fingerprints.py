@@ -58,7 +58,7 @@ def blocks(descriptor: int, span: Span) -> Iterator[bytes]:
     while position < end:
         try:
             block = os.pread(descriptor, min(BLOCK_BYTES, end - position), position)
-        except OSError as error:  # not a network error, so a retry would not help
+        except OSError as error:  # This is not a network error, so a retry would not help.
             raise CommandFailed(f"the file cannot be read: {error}") from error
         if not block:
             raise CommandFailed("the file became shorter while it was read")

@@ -82,7 +82,7 @@ def is_absent(folder: str, name: str) -> bool:
     """
     try:
         steps = file_steps(name.removesuffix("/"))
-    except CommandFailed:  # no file can have this name
+    except CommandFailed:  # No file can have this name.
         return True
     path = Path(folder)
     for count, step in enumerate(steps, 1):
@@ -100,7 +100,7 @@ def remove_empty_folders(root: str, name: str) -> None:
     """Remove the folder `name` below `root` and the folders in it, as far as they hold no files."""
     with suppress(CommandFailed, OSError):
         top = Path(root).resolve().joinpath(*file_steps(name))
-        if top.resolve() == top:  # never through a link
+        if top.resolve() == top:  # Never delete through a link.
             for folder, _, _ in os.walk(top, topdown=False):
                 Path(folder).rmdir()
 
@@ -112,7 +112,7 @@ def sync_to_disk(path: str) -> None:
         try:
             os.fsync(descriptor)
         except OSError as error:
-            if error.errno not in (errno.EINVAL, errno.ENOTSUP):  # some file systems cannot sync a folder
+            if error.errno not in (errno.EINVAL, errno.ENOTSUP):  # Some file systems cannot sync a folder.
                 raise
         finally:
             os.close(descriptor)

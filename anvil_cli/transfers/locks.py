@@ -26,7 +26,7 @@ def locked_file(path: Path, refusal: str, mode: int = 0o600) -> Iterator[BinaryI
             except BlockingIOError as error:
                 raise CommandFailed(refusal) from error
             except OSError:
-                pass  # a network drive that knows no locks
+                pass  # Some network drives do not support locks.
             if _is_at(descriptor, path):
                 yield file
                 return

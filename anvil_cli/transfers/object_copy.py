@@ -45,7 +45,7 @@ class Relay:
         """Copy the object only if it still has the ETag of `found`. `description` is its reply to HEAD, if known."""
         # Endpoints compare by URL, region and credential: the target's credential must also read the source.
         is_one_account = self.source.connection.endpoint == self.uploader.store.connection.endpoint
-        if is_one_account and (found.size or not place.key.endswith("/")):  # SeaweedFS cannot copy a folder marker
+        if is_one_account and (found.size or not place.key.endswith("/")):  # SeaweedFS cannot copy a folder marker.
             try:
                 return self._copy(place, found, target, description, is_server_side=True)
             except Refused as error:
@@ -78,7 +78,7 @@ class Relay:
             body = Downloader(self.source, self.uploader.workers).small(place, found)
             written = self.uploader.whole(body, target, headers, self.advance)
         else:
-            checksum = {} if is_server_side else IN_PARTS  # MinIO cannot add a checksum to a part that it copies
+            checksum = {} if is_server_side else IN_PARTS  # MinIO cannot add a checksum to a part that it copies.
             written = self._in_parts(place, found, store.start_upload(target, headers | checksum), is_server_side)
         if tags:
             self._require_tags(target, tags)

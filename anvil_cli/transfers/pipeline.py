@@ -54,7 +54,7 @@ class Pipeline:
 
     def add(self, foreseen: Foreseen) -> None:
         if len(self._asked) == 2 * self._depth:
-            for _ in range(self._depth):  # in a row: the requests that follow reach the store together
+            for _ in range(self._depth):  # Finish a batch, so that the next requests reach the store together.
                 self._finish_one()
         began = monotonic()
         self._asked.append((foreseen.ask(), foreseen, monotonic() - began))

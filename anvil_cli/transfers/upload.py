@@ -146,7 +146,7 @@ class Uploader:
         name = hashlib.sha256(json.dumps(identity).encode()).hexdigest()[:32]
         try:
             self.state.mkdir(mode=0o700, parents=True, exist_ok=True)
-        except OSError:  # as in a container without a home: the upload cannot be resumed
+        except OSError:  # Without a state directory, as in some containers, the upload cannot be resumed.
             with tempfile.TemporaryFile(buffering=0) as record:
                 return self._large(source, place, headers, advance, record)
         with locked_file(self.state / name, f"another process uploads {source.path}") as record:
@@ -186,7 +186,7 @@ class Uploader:
             lambda span: self.file_part(upload, descriptor, span, advance, there.get(span.number)), cut
         )
         source.fingerprint.record([(span, part.crc32) for span, part in zip(cut, parts, strict=True)])
-        source.require_unchanged()  # a mix of old and new parts must never become an object
+        source.require_unchanged()  # A mix of old and new parts must never become an object.
         return self.complete(upload, parts)
 
 

@@ -116,7 +116,8 @@ class _Backlog:
         self._tasks.put(task)
         if self._tasks.qsize() >= self._most:
             self._has_room.clear()
-            if not self._is_short() and not self._given_up.is_set():  # either may have come before it was cleared
+            # Either may have changed before the event was cleared.
+            if not self._is_short() and not self._given_up.is_set():
                 self._has_room.wait()
 
     def close(self) -> None:

@@ -161,8 +161,8 @@ class _Call:
                 call.cancel()
 
     async def _forward(self, message: grpc_wire.Message) -> None:
-        # Not `call.write()`: where the server has answered before it has read everything, that replaces
-        # the server's status by INTERNAL (https://github.com/grpc/grpc/issues/36066).
+        # Avoid `call.write()`, which replaces the server's status with INTERNAL if the server responds before reading
+        # everything (https://github.com/grpc/grpc/issues/36066).
         await self._call._cython_call.send_serialized_message(bytes(grpc_wire.whole(message)))
 
     async def _expect_status(self) -> None:

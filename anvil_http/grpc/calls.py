@@ -78,7 +78,7 @@ class Servicers:
 
 async def end_call(stream: Stream, trailers: grpc_wire.Headers) -> None:
     if stream.reply_ended and not stream.gone:
-        return  # the deadline passed while the answer left
+        return  # The deadline passed while the response was being sent.
     if stream.reply_begun:
         await stream.send_trailers(trailers)
     else:
@@ -254,19 +254,19 @@ class DirectCall:
         self._refusal = refusal
         raise asyncio.CancelledError
 
-    # -- the reply -----------------------------------------------------------------------------------------------
+    # Response
 
     async def _answer(self) -> None:
         stream = self._stream
-        # Nothing of this call refers to it but servicers: what they have read and written is freed when they are done,
-        # not when garbage is collected.
+        # The call does not refer to its context. Without a reference cycle, buffers are freed as soon as the servicer
+        # finishes.
         context = Context(self, self._metadata, stream.head.kept)
         try:
             asked = _Requests(self._messages, self._method.decode, self) if self._method.many else await self._request()
             replies = self._method.behaviour(asked, context)
             if not self._method.streams:
                 self._last = self._encoded(await replies)
-            elif isinstance(replies, CoroutineType):  # written with context.write()
+            elif isinstance(replies, CoroutineType):  # The servicer uses context.write().
                 await replies
             else:
                 await self._send_all(replies)

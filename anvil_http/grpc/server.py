@@ -78,7 +78,7 @@ class GrpcServer:
 
 
 def _listen(server: grpc.aio.Server, socket_path: Path) -> None:
-    socket_path.unlink(missing_ok=True)  # a worker that was killed leaves its socket behind
+    socket_path.unlink(missing_ok=True)  # A killed worker leaves its socket behind.
     if not server.add_insecure_port(f"unix:{socket_path}"):
         raise OSError(f"cannot listen on the gRPC socket {socket_path}")
     socket_path.chmod(0o600)

@@ -51,7 +51,7 @@ class Http1Cycle(RequestResponseCycle):
         self._without_body = False
         self._probed = False
 
-    # -- request -------------------------------------------------------------------------------------------------
+    # Request
 
     def feed(self, piece: bytes) -> None:
         self._pieces.append(piece)
@@ -90,7 +90,7 @@ class Http1Cycle(RequestResponseCycle):
         self._pieces.clear()
         self.buffered_bytes = 0
 
-    # -- reply ---------------------------------------------------------------------------------------------------
+    # Response
 
     def probe(self) -> None:
         """Send the first byte of the response early, at most once. It is the same for every status.
@@ -162,7 +162,8 @@ class Http1Cycle(RequestResponseCycle):
             # The client may or may not send the body now: only a new connection is unambiguous (RFC 9110, 10.1.1).
             self.keep_alive = False
         elif self.waiting_for_100_continue and not self._pieces:
-            # Of an empty body. Without it aws-cli, and boto3 for years, misread the next reply on the connection.
+            # Send 100 Continue even for an empty body. Otherwise, aws-cli and many boto3 versions misread the next
+            # response on the connection.
             self._continue()
         self.waiting_for_100_continue = False
         lines = [STATUS_LINE[status][:-2]]

@@ -94,7 +94,7 @@ class Http1Protocol(HttpToolsProtocol):
         self._deaf = False
         self._draining = False
 
-    # -- connection ----------------------------------------------------------------------------------------------
+    # Connection
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
@@ -183,7 +183,7 @@ class Http1Protocol(HttpToolsProtocol):
         logger.info("connection aborted: %s", reason, extra={"peer": self.client})
         cut(self.transport)
 
-    # -- input ---------------------------------------------------------------------------------------------------
+    # Input
 
     def data_received(self, data: bytes) -> None:
         self._received_at = self.loop.time()
@@ -292,7 +292,7 @@ class Http1Protocol(HttpToolsProtocol):
             self._deaf = True
             self.transport.close()
 
-    # -- parser callbacks ----------------------------------------------------------------------------------------
+    # Parser callbacks
 
     def on_message_begin(self) -> None:
         self.url = b""
@@ -332,7 +332,7 @@ class Http1Protocol(HttpToolsProtocol):
         elif value == b"chunked":
             self._chunked = True
         else:
-            # The parser takes `gzip, chunked` too, and what is still zipped would be stored as the object.
+            # The parser also accepts `gzip, chunked`, which would store the compressed bytes as the object.
             raise _Refusal(501, "The only transfer coding served is chunked.")
 
     def _count_head_bytes(self, count: int) -> None:
@@ -433,7 +433,7 @@ class Http1Protocol(HttpToolsProtocol):
             if not cycle.keep_alive:
                 self.transport.close()
 
-    # -- replies -------------------------------------------------------------------------------------------------
+    # Responses
 
     def on_response_complete(self) -> None:
         self.server_state.total_requests += 1

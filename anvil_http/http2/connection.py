@@ -209,7 +209,7 @@ class ServerConnection:
         """Send a PING with eight bytes of `data`."""
         self._output += frame(PING, 0, 0, data)
 
-    # -- receiving -----------------------------------------------------------------------------------------------
+    # Receiving
 
     def receive(self, kind: int, flags: int, stream_id: int, raw: bytes | memoryview) -> Event | None:
         """Process a complete frame, including its header, and return any resulting event.
@@ -414,7 +414,7 @@ class ServerConnection:
         """Return the remaining receive window of a stream, or of the connection if `stream_id` is 0."""
         return (self.streams[stream_id].window if stream_id else self._window).left_bytes
 
-    # -- sending -------------------------------------------------------------------------------------------------
+    # Sending
 
     def send_window(self, stream_id: int) -> int:
         """Return the number of bytes that may be sent on the stream now."""

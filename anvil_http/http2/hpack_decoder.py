@@ -49,7 +49,7 @@ class _Huffman:
         self._rows: list[_Row | None] = [None] * len(self._children)
         self._may_end = [False] * len(self._children)
         node = 0
-        for _ in range(8):  # up to 7 bits of padding, all ones: the beginning of EOS
+        for _ in range(8):  # Padding is a prefix of EOS: up to 7 bits, all ones.
             self._may_end[node] = True
             node = self._children[node][1]
 

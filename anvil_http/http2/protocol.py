@@ -128,7 +128,7 @@ class Http2Protocol(asyncio.Protocol):
         """The client's IP address, or "" if it has none."""
         return self._client[0] if self._client else ""
 
-    # -- connection ----------------------------------------------------------------------------------------------
+    # Connection
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         self._transport = transport
@@ -244,7 +244,7 @@ class Http2Protocol(asyncio.Protocol):
         logger.info("HTTP/2 connection aborted: %s", reason, extra={"peer": self._client})
         cut(self._transport)
 
-    # -- input ---------------------------------------------------------------------------------------------------
+    # Input
 
     def data_received(self, data: bytes) -> None:
         if self._broken:
@@ -280,7 +280,7 @@ class Http2Protocol(asyncio.Protocol):
         stream = self._streams.get(stream_id)
         if length >= 0:
             if not self.connection.data_begins(stream_id, length):
-                if length < SMALL_FRAME_BYTES:  # larger ones cost the peer more than us
+                if length < SMALL_FRAME_BYTES:  # Larger frames cost the peer more than the server.
                     self._floods.control(self._received_at, "DATA frames for streams that are over")
                 if stream is not None and not stream.gone:
                     stream.abandon(ErrorCodes.STREAM_CLOSED)
@@ -335,7 +335,8 @@ class Http2Protocol(asyncio.Protocol):
             self._trailers(event)
         elif isinstance(event, StreamReset):
             stream = self._streams.get(event.stream_id)
-            if stream is None or not stream.reply_ended:  # else it is how gRPC's clients end an upload that was refused
+            # A reset after the response is how gRPC clients end a rejected upload, so it is not counted.
+            if stream is None or not stream.reply_ended:
                 self._floods.reset(self._received_at, "cancelled streams")
             if stream is not None:
                 stream.lost()
@@ -361,7 +362,7 @@ class Http2Protocol(asyncio.Protocol):
         else:
             stream.end_of_request()
 
-    # -- streams -------------------------------------------------------------------------------------------------
+    # Streams
 
     def _open_stream(self, event: RequestReceived) -> None:
         stream_id = event.stream_id
@@ -458,7 +459,7 @@ class Http2Protocol(asyncio.Protocol):
             self._idle_since = self.now()
             self._close_if_finished()
 
-    # -- clocks --------------------------------------------------------------------------------------------------
+    # Timeouts
 
     def _tick(self) -> None:
         """Enforce the timeouts. Inactivity counts only while the server is waiting for the peer."""

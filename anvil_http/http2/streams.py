@@ -67,7 +67,7 @@ class Stream:
         """The scheme of the connection, whatever the request's `:scheme` claims."""
         return self._owner.scheme
 
-    # -- request -------------------------------------------------------------------------------------------------
+    # Request
 
     def data(self, piece: memoryview) -> None:
         """Accept a piece of the request body that has already been charged to the receive windows."""
@@ -187,7 +187,7 @@ class Stream:
         if self._changed is not None:
             self._changed.set()
 
-    # -- reply ---------------------------------------------------------------------------------------------------
+    # Response
 
     def send_continue(self) -> None:
         if not self.gone and not self.reply_begun:
@@ -252,7 +252,7 @@ class Stream:
 
     def takes(self, head: bytes, data: bytes | memoryview) -> bool:
         """Return whether a prefix and a large payload can be sent immediately."""
-        if self.unsent or self.reply_ended or len(head) >= COPIED_BYTES:  # such a head may need several frames
+        if self.unsent or self.reply_ended or len(head) >= COPIED_BYTES:  # A long prefix may need several frames.
             return False
         return self._owner.outlet.takes(self, len(head), len(data))
 
@@ -324,7 +324,7 @@ class Stream:
         if self.handler_done:
             self._owner.settle(self)
 
-    # -- end -----------------------------------------------------------------------------------------------------
+    # Teardown
 
     def lost(self) -> None:
         """Mark the stream as reset or disconnected, and wake all waiting tasks."""

@@ -73,7 +73,7 @@ async def create(
         await asyncio.to_thread(claim, target, deployment, adopt=adopt)
         backup = _Backup(options, target, progress)
         manifest = await backup.copy(leases, lease)
-        # Another deployment may have adopted the place while the content was copied.
+        # Another deployment may have adopted the target while the content was copied.
         holdings = await asyncio.to_thread(claim, target, deployment)
         await asyncio.to_thread(write_manifest, target, manifest, deployment.id)
         await release_content(leases, lease)
@@ -104,7 +104,8 @@ class _Backup:
         """Write the backup's metadata and content, and return the manifest without writing it."""
         try:
             async with asyncio.timeout(HOLD_SECONDS) as limit:
-                await hold_content(leases, lease, None)  # Before the instant, so that nothing of it can be gone.
+                # Hold content before taking the snapshot, so that none of its blobs can be removed.
+                await hold_content(leases, lease, None)
                 manifest = await asyncio.to_thread(write_rows, self._options, self._target, self._progress)
                 await hold_content(leases, lease, manifest.instant)
                 copied = await copy_unusable(self._options, self._target, self._survey(manifest), self._progress)

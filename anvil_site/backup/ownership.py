@@ -82,7 +82,7 @@ def _decide(target: Target, claimant: Claimant, owner: _Owner | None, *, adopt: 
     adopted = set(found) if adopt else set(found).intersection(owner.adopted if owner else ())
     own = set(adopted)
     for backup_id in set(found) - adopted:
-        with suppress(DamagedFile):  # Its origin is unknown then.
+        with suppress(DamagedFile):  # The origin of a damaged backup is unknown.
             maker = read_deployment(target, backup_id)
             if maker is None and claimant.has_made(target, backup_id):
                 adopted.add(backup_id)

@@ -22,11 +22,11 @@ Texts = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
 
 _REGION: Final = "control_region"
 _CONTINUE: Final = (
-    # What was made of objects is made again; the old words answer no search meanwhile, for they are not there.
+    # Indexes are not backed up, so they must be rebuilt before they can serve searches.
     f"UPDATE {TEXT_INDEX} SET building = greatest(generation, building) + 1, generation = 0, active = 0, reached = ''",
     f"UPDATE {VECTOR_INDEX} SET has_graph = false",
     f"UPDATE {TASK} SET holder = NULL",
-    # It tells of buckets that had these numbers here before; what buckets hold is counted again.
+    # The journal refers to buckets that previously had these ids. Usage is recounted.
     f"DELETE FROM {JOURNAL}",
     COUNT_AGAIN,
 )

@@ -106,7 +106,7 @@ async def restore(
         if begun.get("backup") != manifest.id or begun.get("done"):
             await asyncio.to_thread(_require_empty, urls, aliases, begun)
             begun = {}
-        # The cursor gets "losses" with the regional rows. The audit entry with "attempt" comes with the global rows.
+        # "losses" is committed with the regional rows, and the audit entry for "attempt" with the global rows.
         cursor = {"backup": manifest.id, "attempt": str(uuid4()), **begun}
         is_loaded = "losses" in cursor and (request.region_only or await in_thread(_is_audited, cursor["attempt"]))
         held = (lease.name, lease.holder, lease.token)
@@ -284,7 +284,7 @@ class _Restore:
     def _conclude_region(self, attempt: str) -> None:
         with transaction.atomic():
             if not _is_audited(attempt):
-                # The schedules have survived, but their places belong to the lost regional database.
+                # The schedules survived, but their targets belong to the lost regional database.
                 BackupSchedule.objects.filter(region__name=self._manifest.region).update(paused=True, last_error="")
                 self._audit(attempt)
 
@@ -356,7 +356,7 @@ class _Restore:
                 try:
                     placed.append((row, await write_content(engine.transport, blob, segments, self._settings)))
                 except DamagedFile as damage:
-                    # A blob that was unreadable is tried all the same, because a later backup may have copied it.
+                    # An unreadable blob is still tried, because a later backup may have copied it.
                     if str(blob.id) in self._unreadable:
                         self._losses.unreadable.append(str(blob.id))
                     else:

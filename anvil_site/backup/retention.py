@@ -46,7 +46,8 @@ def _prune(target: Target, own: Sequence[str], count: int, removed: list[str]) -
     complete = next((backup_id for backup_id in reversed(own) if _lacks_nothing(target, backup_id)), None)
     old = [backup_id for backup_id in own[: max(0, len(own) - count)] if backup_id != complete]
     for backup_id in old:
-        target.remove(manifest_file(backup_id))  # Without its manifest, nobody reads a half-removed backup.
+        # Remove the manifest first, so that a partly removed backup is never read.
+        target.remove(manifest_file(backup_id))
         removed.append(backup_id)
     kept = complete_backups(target)
     for entry in list(target.entries(BACKUPS)):  # This includes what killed backups left behind.

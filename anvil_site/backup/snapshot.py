@@ -52,7 +52,7 @@ def one_instant(urls: Mapping[str, str], global_tables: Sequence[str]) -> Iterat
             connections[alias] = connection
         with connected(urls[GLOBAL_ALIAS]) as still:
             _hold_still(still, global_tables)
-            for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS):  # the first query takes the snapshot
+            for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS):  # The first query takes the snapshot.
                 take_time(connections[alias])
                 row = connections[alias].execute("SELECT clock_timestamp()").fetchone()
             still.rollback()

@@ -120,5 +120,5 @@ def go_on_after(connection: Connection, numbers: Mapping[str, int]) -> None:
     """Advance each sequence to at least the given value, so that no value is issued twice."""
     known: Mapping[str, Any] = last_numbers(connection)
     for name, last in numbers.items():
-        wanted = [max(last, known.get(name, 1)), f'"{name}"']  # one that a later version has dropped is left out
+        wanted = [max(last, known.get(name, 1)), f'"{name}"']  # A sequence that a later version has dropped is skipped.
         connection.execute("SELECT setval(found, %s) FROM to_regclass(%s) AS found WHERE found IS NOT NULL", wanted)

@@ -27,7 +27,7 @@ class DatabaseSnapshot:
             return self._known
         self._known = ""
         [(snapshot,)] = await self._regional.read(SNAPSHOT.encode(), {})
-        # One server tells the changes of both.
+        # The embedded server hosts both databases, so one snapshot covers both.
         self._known = str(snapshot) if self._log else f"{snapshot} {await in_thread(_global_snapshot)}"
         return self._known
 

@@ -98,7 +98,7 @@ def _hosts_and_ports(servers: str) -> tuple[str, str]:
 
 def _for_serving(options: dict[str, Any], pool_size: int) -> dict[str, Any]:
     """Add pool and timeout options, so that request threads do not block on an unavailable server."""
-    # Only now: children name this module before anything large may be imported.
+    # Import lazily, because child processes load this module before large imports are allowed.
     from dataplane.metadata.database.timeout_connection import (  # noqa: PLC0415
         RECONNECT_SECONDS,
         SERVER_OPTIONS,

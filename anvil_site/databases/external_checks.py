@@ -21,7 +21,7 @@ _SETTINGS = (
     "server_encoding",
     "server_version_num",
 )
-# A server's start, to the microsecond, and a database on it are the same by whatever address they are reached.
+# The server's start time and the database name identify a database regardless of its address.
 _QUERY = """
     SELECT pg_backend_pid(), concat(pg_postmaster_start_time(), ' ', current_database()), pg_is_in_recovery(),
         current_schema(), to_regclass('django_migrations') IS NOT NULL,

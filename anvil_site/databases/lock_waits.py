@@ -22,7 +22,8 @@ logger = logging.getLogger(__name__)
 
 def giving_way(alias: str, migrate: Callable[[], object]) -> None:
     """Call `migrate`, retrying after a lock timeout or deadlock. An atomic migration is rolled back before a retry."""
-    connections[alias].ensure_connection()  # which adds a wrapper too: Django takes away the last one
+    # Connect first: connecting adds a wrapper too, and Django removes the last one.
+    connections[alias].ensure_connection()
     while True:
         try:
             with connections[alias].execute_wrapper(_impatiently):

@@ -30,7 +30,7 @@ class WrittenLog:
                 return True
             self._watched = self._watch()
             times = [path.stat().st_mtime_ns for path in self._watched]
-        except OSError:  # a file of the log was removed meanwhile
+        except OSError:  # A WAL file was removed concurrently.
             self._watched = []
             return False
         self._times = times if max(times) + SETTLED_NS < time.time_ns() else []

@@ -76,7 +76,7 @@ def facts(log: Path | None) -> Iterator[tuple[str, bytes]]:
     for name, gather in gathered.items():
         try:
             found = gather()
-        except Exception as error:  # whatever is broken is why somebody asks
+        except Exception as error:  # The failure may be the very problem under investigation.
             found = f"{type(error).__name__}: {error}"
         finally:
             close_old_connections()
@@ -111,7 +111,7 @@ def _answer(path: str) -> str:
     try:
         with open_directly(f"{local_url()}{path}", _SECONDS) as reply:
             return str(reply.read().decode())
-    except urllib.error.HTTPError as error:  # not ready: that says why
+    except urllib.error.HTTPError as error:  # The response body explains why the node is not ready.
         return error.read().decode()
 
 
@@ -129,7 +129,7 @@ def _database(alias: str, **further: str) -> dict[str, Any]:
         for name, value in found.items()
     }
     for session in found["activity"] or ():
-        session["query"] = _LITERAL.sub("'...'", session["query"])  # values are people's names and hashes
+        session["query"] = _LITERAL.sub("'...'", session["query"])  # Literals may contain names and hashes.
     for task in found.get("tasks") or ():
         task["error"] = task["error"] and redact_text(task["error"])
     return found
@@ -140,5 +140,5 @@ def _end_of(log: Path) -> str:
         cut = file.seek(max(0, log.stat().st_size - LOG_BYTES)) > 0
         text = file.read(LOG_BYTES).decode(errors="replace")
     store_paths = [str(path) for path in load_options(os.environ).storage_paths]
-    lines = text.split("\n")[cut:]  # the first line is incomplete if the log was cut
+    lines = text.split("\n")[cut:]  # The first line is incomplete if the log was truncated.
     return "\n".join(redact_log_line(line, store_paths) for line in lines)

@@ -38,7 +38,7 @@ _MODULE_PREFIX: Final = re.compile(r"^(?:[a-z_0-9]+\.)+(?=[A-Z]\w+$)")
 def redact_log_line(line: str, store_paths: Collection[str]) -> str:
     """Return a log line without user data. If the line is not JSON, only its message is retained."""
     try:
-        event = json.loads(line[max(line.find("{"), 0) :])  # journalctl puts its own prefix before the object
+        event = json.loads(line[max(line.find("{"), 0) :])  # journalctl puts its own prefix before the JSON object.
     except (ValueError, RecursionError):
         event = None
     if not isinstance(event, dict) or not {"timestamp", "level", "message"} <= event.keys():

@@ -60,7 +60,7 @@ def _run_database(options: Options, *, may_make: bool) -> tuple[Layout, Path]:
     from anvil_site.node.state.command_database import is_unused, run_database  # noqa: PLC0415 - only without a node
 
     if is_unused(options.storage_paths):
-        # An empty database answers every question, and wrongly where another path was meant.
+        # If the path is a mistake, a new empty database would give misleading results.
         root = options.storage_paths[0]
         if not may_make:
             named = "" if os.environ.get("STORAGE_PATH") else ", which is the default here"

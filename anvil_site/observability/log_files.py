@@ -27,7 +27,7 @@ class LogFile:
                 if file.tell() < LIMIT_BYTES:
                     file.write(line.encode("utf-8", "replace"))
         except OSError:
-            pass  # before the first start has made the folder, or a full drive: standard error has the line
+            pass  # The directory does not exist yet or the drive is full. The line still goes to standard error.
 
     def flush(self) -> None:
         """Do nothing, because writes are not buffered."""

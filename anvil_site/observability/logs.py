@@ -22,7 +22,7 @@ from typing import Any, TextIO
 from anvil_site.observability.log_files import LogFile
 
 if "rich" not in sys.modules:
-    # Where rich is installed, structlog loads it for tracebacks that a node never draws: a twentieth of its start.
+    # If rich is installed, structlog imports it for tracebacks that a node never uses, which costs 5% of startup time.
     sys.modules["rich"] = None  # type: ignore[assignment]
     import structlog
 
@@ -49,7 +49,7 @@ def also_read(variable: ContextVar[str]) -> None:
 _SECRET_NAME = re.compile(
     r"secret|passw|token|authorization|signature|credential$|cookie|private_key|encryption_key", re.IGNORECASE
 )
-# In texts: the password of a URL, what follows an Authorization header, the query of a presigned URL.
+# These match URL passwords, the credentials of presigned URLs, and Authorization header values.
 _SECRET_TEXTS = (
     (re.compile(r"(\w+://[^/\s:@]*):[^/\s@]+@"), r"\1:[redacted]@"),
     (re.compile(r"(?i)((?:\b|x-amz-)signature=|x-amz-(?:security-token|credential)=)[^&\s\"']+"), r"\1[redacted]"),
@@ -79,7 +79,7 @@ class BoundedStream(logging.Handler):
             self._lines.put_nowait(self.format(record))
         except queue.Full:
             self.dropped_lines += 1
-        except Exception:  # a line that cannot be formatted must not end a request
+        except Exception:  # A formatting error must not fail a request.
             self.handleError(record)
 
     def close(self) -> None:
@@ -95,9 +95,10 @@ class BoundedStream(logging.Handler):
     def _write_all(self) -> None:
         while (line := self._lines.get()) is not None:
             try:
-                self._stream.write(f"{line}\n")  # one call, so that lines of several processes do not mix
+                self._stream.write(f"{line}\n")  # A single write keeps lines from different processes apart.
                 self._stream.flush()
-            except (OSError, ValueError):  # the reader went away: keep draining, nobody can be told
+            except (OSError, ValueError):
+                # The reader is gone and the error cannot be reported, so keep draining the queue.
                 continue
 
 
@@ -131,7 +132,7 @@ def configure(
         root.addHandler(copy)
     set_level(level, access_log=access_log)
     logging.captureWarnings(capture=True)
-    # Libraries that narrate: their news is ours to tell.
+    # Silence verbose libraries. Anvil logs the relevant events itself.
     for name in ("uvicorn.error", "asyncio", "psycopg.pool"):
         logging.getLogger(name).setLevel(logging.WARNING)
     for name in ("uvicorn.access", "django.request", "quic", "zeroconf"):
@@ -140,7 +141,7 @@ def configure(
 
 def set_level(level: str, *, access_log: bool = False) -> None:
     logging.getLogger().setLevel(level.upper())
-    # The gateway asks this logger before it builds a line: without one a request costs nothing here.
+    # The gateway checks this logger's level before it builds a line, so a disabled access log costs nothing.
     logging.getLogger(ACCESS_LOGGER).setLevel(logging.INFO if access_log else logging.WARNING)
 
 

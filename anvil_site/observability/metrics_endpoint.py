@@ -122,7 +122,7 @@ class Exposition:
         self, *, region: str, supervisor_pid: int, directory: Path, members: Members, database: Database
     ) -> None:
         """Register the collectors. `directory` is the metrics directory that the supervisor prepared."""
-        # Imported here: the library decides at its import whether this process writes files.
+        # Import lazily, because the library selects multiprocess mode at import time.
         from prometheus_client import CollectorRegistry  # noqa: PLC0415
         from prometheus_client.core import REGISTRY  # noqa: PLC0415
         from prometheus_client.multiprocess import MultiProcessCollector  # noqa: PLC0415

@@ -204,7 +204,7 @@ async def _membership(
         return
     from anvil_site.node.cluster.gossip_agent import open_cluster  # noqa: PLC0415 - as its docstring says
 
-    # Whoever hears of this node looks at once whether its stores have room.
+    # Report free space first, because peers check it as soon as this node joins.
     with contextlib.suppress(Error):
         await StoreSightings(options.region, transport, grace_seconds=options.repair_grace_seconds).run()
     async with open_cluster(options, node, transport, membership, gossip_fd=gossip_fd, stop=stop) as jobs:
@@ -251,7 +251,7 @@ def _obey_signals(reloaded: list[Callable[[Options], None]]) -> asyncio.Event:
         try:
             fresh = load_options(os.environ)
         except BadOptions:
-            return  # the supervisor logs it once for all
+            return  # The supervisor logs the error.
         logs.set_level(fresh.log_level, access_log=fresh.access_log)
         for tell in reloaded:
             tell(fresh)

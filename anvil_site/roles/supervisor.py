@@ -88,7 +88,8 @@ _NOTICE_FAILURE_SECONDS = 8.0
 _ABANDON_SECONDS = 2.0
 """The time that children get to exit after a storage failure, and again after being killed."""
 
-_ENTRY = (sys.executable, "-P", "-m", "anvil_site.node.processes.entry")  # -P: nothing of the working directory
+# -P keeps the working directory off the import path.
+_ENTRY = (sys.executable, "-P", "-m", "anvil_site.node.processes.entry")
 
 
 class StartFailed(Exception):
@@ -191,7 +192,7 @@ class Supervisor:
         if self._failure is None:
             raise error
 
-    # -- start
+    # Startup
 
     def _check_and_listen(self) -> None:
         """Run the system checks, lock the stores and bind the sockets. A failure here leaves the stores unchanged."""
@@ -253,7 +254,7 @@ class Supervisor:
         )
         storage.finish_start()
         node.write(layout)
-        connections.close_all()  # from here on it only supervises
+        connections.close_all()  # The supervisor needs no connections after this point.
         return node
 
     def _open_storage(self, failure: Failure | None, record: NodeRecord | None) -> NodeStorage:
@@ -355,7 +356,7 @@ class Supervisor:
         self._selector.register(child.ready_fd, selectors.EVENT_READ, child)
         logger.info("Process started", extra={"child": child.name, "child_pid": child.pid})
 
-    # -- running
+    # Supervision
 
     def _supervise(self, node: RunningNode) -> None:
         """Keep the children running until a stop signal arrives or `_failure` is set."""
@@ -383,7 +384,7 @@ class Supervisor:
             if not serving and all(child.ready for child in self._children):
                 serving = True
                 self._start_steward()
-                with contextlib.suppress(OSError):  # nobody reads: the node serves all the same
+                with contextlib.suppress(OSError):  # The node keeps serving if standard output is closed.
                     sys.stdout.write(banner(node, self._storage.layout, self._options, self._lost_paths))
                     sys.stdout.flush()
 
@@ -415,7 +416,7 @@ class Supervisor:
             return
         logger.error("Embedded PostgreSQL exited", extra={"status": database.server.exit_code()})
         database.server.stop()
-        self._starting = True  # who wants the node to stop need not wait for a recovery
+        self._starting = True  # Let a stop signal interrupt the recovery.
         try:
             database.restart()
         except EmbeddedPostgresError as error:
@@ -434,7 +435,7 @@ class Supervisor:
         with contextlib.suppress(ChildProcessError):  # There are no children while all of them await a restart.
             while (ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT | _WNOTHREAD)) is not None:
                 if ended.si_pid in own:
-                    return  # its owner asks for it next
+                    return  # Its owner will reap it.
                 os.waitpid(ended.si_pid, 0)
 
     def _reload(self) -> None:
@@ -449,7 +450,7 @@ class Supervisor:
             child.send(signal.SIGHUP)
         logger.info("Configuration reloaded")
 
-    # -- stop
+    # Shutdown
 
     def _abandon(self) -> NodeRecord | None:
         """Stop everything that uses the failed storage, undo `_prepare`, and return the node's last record."""
@@ -490,7 +491,7 @@ class Supervisor:
     def _stop(self) -> None:
         """Drain the children and release the node's resources. This is also safe after a partial start."""
         for listening in self._listening:
-            listening.socket.close()  # clients are refused once the workers have closed their copies
+            listening.socket.close()  # Clients are refused once the workers have closed their copies.
         self._end_children(self._options.drain_notice_seconds + self._options.drain_seconds + _BEYOND_DRAIN_SECONDS)
         if self._storage is not None:
             self._storage.close()
@@ -502,7 +503,7 @@ class Supervisor:
         if self._lock is not None:
             self._lock.release()
 
-    # -- waiting
+    # Signals and waiting
 
     def _catch_signals(self) -> None:
         for end in (self._wakeup, self._wakeup_writer):

@@ -117,7 +117,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         readiness = _readiness(options, node, membership, listener)
         relations = DjangoRelations()
         stack.callback(relations.close)
-        assert options.jwt_secret is not None  # given with the database URLs, or generated
+        assert options.jwt_secret is not None  # The secret is either configured or generated.
         callers = Callers(directory, options.jwt_secret, SYSTEM_CLOCK, gateway.authorizer.condition_values)
         evaluations = Evaluations(relations, callers)
         health = _health(node, readiness, exposition)
@@ -162,7 +162,7 @@ async def _open_gateway(
     watches: Watches,
     regions: RegionEndpoints,
 ) -> AsyncIterator[S3Gateway]:
-    assert options.jwt_secret is not None  # given with the database URLs, or generated
+    assert options.jwt_secret is not None  # The secret is either configured or generated.
     async with AsyncExitStack() as stack:
         settings = _gateway_settings(options, node, regions)
         relay_keys = RelayKeys.of(options.cluster_secret) if options.cluster_secret else None
@@ -274,7 +274,7 @@ def _reload(servers: HttpServers) -> None:
     try:
         fresh = load_options(os.environ)
     except BadOptions:
-        return  # the supervisor logs it once for all
+        return  # The supervisor logs the error.
     logs.set_level(fresh.log_level, access_log=fresh.access_log)
     servers.set_drain_seconds(fresh.drain_seconds, notice_seconds=fresh.drain_notice_seconds)
 
@@ -345,7 +345,7 @@ async def _open_grpc(
 
     On exit it reports NOT_SERVING and ends its calls before the engine closes.
     """
-    assert options.jwt_secret is not None  # given with the database URLs, or generated
+    assert options.jwt_secret is not None  # The secret is either configured or generated.
     logs.also_read(native_request_id)
     services = native_services(
         directory,

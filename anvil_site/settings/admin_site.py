@@ -65,7 +65,7 @@ def navigation(request: HttpRequest) -> list[dict[str, Any]]:
 
 def _line(request: HttpRequest, title: str, icon: str, url_name: str) -> dict[str, Any]:
     url = reverse(f"admin:{url_name}")
-    # The longest of them that leads to the page: redundancy lies below the stores, everything below the first page.
+    # URLs are nested, so the active entry is the longest one that is a prefix of the path.
     urls = (reverse(f"admin:{name}") for lines in _NAVIGATION.values() for _, _, name in lines)
     active = max((each for each in urls if request.path.startswith(each)), key=len, default="")
     return {"title": title, "icon": icon, "link": url, "active": lambda _: url == active}
@@ -81,7 +81,7 @@ UNFOLD = {
         {"rel": "icon", "type": "image/svg+xml", "href": lambda request: static("control/anvil.svg")},
     ],
     "STYLES": [lambda request: static("control/console.css"), lambda request: static("control/charts.css")],
-    "SHOW_HISTORY": False,  # the audit trail has it, with what commands, apps and the REST API did
+    "SHOW_HISTORY": False,  # The audit trail has the history, including changes by commands, apps and the REST API.
     "LOGIN": {"form": "control.sign_in_page.SignInForm"},
     "SHOW_VIEW_ON_SITE": False,
     "DASHBOARD_CALLBACK": "control.admin.dashboard.fill",

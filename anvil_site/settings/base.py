@@ -10,9 +10,9 @@ from anvil_site.databases.database_urls import READS_ONLY_VARIABLE
 BASE_DIR = Path(__file__).resolve().parents[2]
 
 INSTALLED_APPS = [
-    "unfold",  # before the admin: it overrides its templates
+    "unfold",  # This must precede the admin, whose templates it overrides.
     "unfold.contrib.filters",
-    "django.contrib.admin.apps.SimpleAdminConfig",  # urls.py registers: processes without a console need not
+    "django.contrib.admin.apps.SimpleAdminConfig",  # urls.py runs autodiscovery, so other processes skip it.
     "django.contrib.auth",
     "django.contrib.contenttypes",
     "django.contrib.sessions",
@@ -50,7 +50,7 @@ MIDDLEWARE = [
 TEMPLATES = [
     {
         "BACKEND": "django.template.backends.django.DjangoTemplates",
-        "DIRS": [BASE_DIR / "control" / "templates"],  # before unfold's: it overrides some of them
+        "DIRS": [BASE_DIR / "control" / "templates"],  # These override some of unfold's templates.
         "APP_DIRS": True,
         "OPTIONS": {
             "context_processors": [
@@ -72,5 +72,5 @@ USE_I18N = True
 USE_TZ = True
 FORMAT_MODULE_PATH = ["anvil_site.formats"]
 
-# Served straight from the installed packages by static_files.py: nothing to collect before a node starts.
+# static_files.py serves these from the installed packages, so collectstatic is not needed.
 STATIC_URL = "/static/"

@@ -28,5 +28,5 @@ def _cache() -> dict[str, Any]:
 
 try:
     CACHES = {"default": _cache()}
-except ValueError:  # system check E006 says what is wrong
+except ValueError:  # System check E006 reports the invalid option.
     CACHES = {"default": {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"}}

@@ -12,14 +12,14 @@ DATABASE_ROUTERS = ["anvil_site.databases.db_router.DatabaseRouter"]
 
 
 def _database(variable: str, name: str) -> dict[str, Any]:
-    # No server is there: a command that needs the database gets the real URL from `database_access.py`.
+    # Commands that need the database get the real URL from `database_access.py`.
     nowhere = django_database(f"postgresql:///{name}?host=/nonexistent/anvil-has-no-database-url")
     try:
         url = option_text(variable, os.environ)
         database = django_database(url, pool_size=int(os.environ.get(POOL_VARIABLE, "0"))) if url else nowhere
     except DatabaseUrlError:
-        database = nowhere  # system check E006 says what is wrong with it
-    # One would need a session of its own, which a pooler by transaction does not give.
+        database = nowhere  # System check E006 reports the invalid URL.
+    # Server-side cursors need a dedicated session, which a transaction pooler does not provide.
     return {**database, "DISABLE_SERVER_SIDE_CURSORS": True}
 
 

@@ -98,7 +98,7 @@ def _was_created_by_a_run(tenant: Tenant) -> bool:
 
 def _remove(url: str, region: str, tenant: Tenant) -> None:
     has_buckets, has_vectors = tenant.buckets.exists(), VectorBucketRow.objects.filter(tenant_id=tenant.pk).exists()
-    if has_buckets or has_vectors:  # else the node need not answer
+    if has_buckets or has_vectors:  # Otherwise, cleanup works without a running node.
         credential = new_app(tenant, f"cleaner-{secrets.token_hex(4)}", allowed=True)
         _remove_buckets(store_of(url, region, credential))
         _remove_vectors(Endpoint(url, region, credential))
@@ -109,7 +109,7 @@ def _remove(url: str, region: str, tenant: Tenant) -> None:
 
 def _remove_buckets(store: Store) -> None:
     for bucket, _made in store.buckets():
-        with suppress(Refused):  # there is none, or no bucket can have any
+        with suppress(Refused):  # The group does not exist, or PersonalDB is unavailable.
             store.connection.ask("DELETE", f"/{bucket}/{GROUP}", {"personaldb": ""})
         try:
             _remove_bucket(store, bucket)

@@ -78,7 +78,7 @@ def _result(check: Check, subject: Any, seconds: float) -> tuple[State, str]:
         return State.NOT_CONFIGURED, str(missing)
     except (BackupFailed, CheckFailed, CommandFailed, CommandError, DomainError) as error:
         return State.FAIL, str(error)
-    except Exception as error:  # a mistake of ours is no reason to try nothing else
+    except Exception as error:  # A bug in one check must not stop the others.
         return State.FAIL, f"{type(error).__name__}: {error}".strip()
 
 

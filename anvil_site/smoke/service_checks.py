@@ -72,7 +72,7 @@ def indexes(trial: Trial) -> str:
     except CheckFailed as refusal:
         if "pgvector" not in str(refusal):
             raise
-        # Without pgvector nobody can put vectors, so any that exist were restored and cannot be searched.
+        # Vectors cannot be written without pgvector, so any that exist were restored and cannot be searched.
         raise (CheckFailed if VectorItemRow.objects.exists() else NotConfigured)(str(VectorsUnavailable())) from refusal
     if [each["key"] for each in found] != ["one"]:
         raise CheckFailed(f"a vector query found {found}, expected the key 'one'")

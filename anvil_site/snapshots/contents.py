@@ -18,8 +18,8 @@ _BOOKKEEPING: Final = frozenset(
 )
 """Tables that change without any write by a client. What an operator changes in them leaves an audit entry."""
 
-# The server reports its counters a few seconds late and resets them after a crash. The journal's sequence does
-# neither, but it only covers objects. Without counters, every look has to count as a change.
+# The server reports its counters a few seconds late and resets them after a crash. The journal's sequence does neither,
+# but covers only objects. Without counters, every check must count as a change.
 _ACTIVITY: Final = """
     SELECT extract(epoch FROM clock_timestamp())::float8, concat_ws(' ',
         extract(epoch FROM pg_postmaster_start_time()),

@@ -63,7 +63,7 @@ class Upkeep:
         await self._save()
         if not catalog.is_snapshot_due(self._now(), self._schedule):
             return
-        await self._delete_discarded()  # An interrupted snapshot must not take the room of this one.
+        await self._delete_discarded()  # Free the space of any interrupted snapshot first.
         started_at = self._now()
         catalog.not_before = started_at + self._schedule.check_seconds  # This also holds if the process is killed.
         try:

@@ -85,7 +85,7 @@ async def _run(check: Check) -> CheckResult:
             detail, ok = await check(), True
     except TimeoutError:
         detail, ok = f"no answer within {CHECK_TIMEOUT_SECONDS:g} s", False
-    except Exception as error:  # whatever it is, this check failed
+    except Exception as error:  # Any exception fails the check.
         detail, ok = clean_text(str(error)) or type(error).__name__, False
     milliseconds = round((time.monotonic() - started_at) * 1000, 1)
     return CheckResult(ok, " ".join(detail.split())[:_DETAIL_LIMIT_CHARACTERS], milliseconds)
@@ -162,7 +162,7 @@ def _json_response(document: Mapping[str, Any], status: int = 200) -> Response:
     return Response(json.dumps(document) + "\n", status, _NO_STORE, "application/json")
 
 
-# -- the checks
+# Checks
 
 
 def database_check(url: str, expected: frozenset[Migration], *, remark: Callable[[], str] = str) -> Check:

@@ -47,7 +47,7 @@ class RedisCache(backend.RedisCache):
         return bool(self._ask("delete", key, version=version))
 
     def _ask(self, name: str, *args: Any, **options: Any) -> Any:
-        # Not at the top: the client is an extra, and check E007 says where it is missing.
+        # Import lazily, because the client is optional. Check E007 reports when it is missing.
         client_error = importlib.import_module("redis").RedisError
         try:
             answer = getattr(super(), name)(*args, **options)

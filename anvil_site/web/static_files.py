@@ -29,7 +29,7 @@ class StaticFiles:
         for finder in finders.get_finders():
             for path, storage in finder.list(None):
                 url = self.prefix + path.replace("\\", "/")
-                if url not in self._files.files:  # the first finder wins, as in Django
+                if url not in self._files.files:  # The first finder wins, as in Django.
                     self._files.add_file_to_dictionary(url, storage.path(path))
 
     def serves(self, path: str) -> bool:

@@ -98,11 +98,11 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
         raise PermissionError(f"{self._meta.model.__name__} rows cannot be changed manually")
 
     def _post_clean(self) -> None:
-        # Not super(): the service checks names, uniqueness and limits, with better messages.
+        # Skip super(), because the service checks names, uniqueness and limits with better messages.
         if self.errors:
             return
         try:
-            if self.instance._state.adding:  # a key may be there before the row is
+            if self.instance._state.adding:  # An unsaved row may already have a primary key.
                 self.instance = self.create(self.cleaned_data, origin_of(self.request))
             else:
                 self.instance = self.change(self.instance, self.cleaned_data, origin_of(self.request))
@@ -126,20 +126,20 @@ class ConsoleAdmin(TenantPages, ModelAdmin, _ServicesOwnTransactions):  # type: 
     add_form_class: type[ServiceForm] | None = None
     change_form_class: type[ServiceForm] | None = None
     removable = False
-    actions = None  # one row at a time: each change has its own service call and audit row
+    actions = None  # Bulk actions are disabled, because each change needs its own service call and audit entry.
     list_per_page = 50
     show_full_result_count = False
     compressed_fields = True
     list_filter_submit = True
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
-        title = {"title": capfirst(self.opts.verbose_name_plural)}  # not "Select bucket to change"
+        title = {"title": capfirst(self.opts.verbose_name_plural)}  # This replaces "Select bucket to change".
         return super().changelist_view(request, title | (extra_context or {}))
 
     def get_changelist_instance(self, request: HttpRequest) -> Any:
         listing = super().get_changelist_instance(request)
         if not (listing.query or listing.has_active_filters):
-            listing.full_result_count = listing.result_count  # else "5 results (Show all)" stands above all five
+            listing.full_result_count = listing.result_count  # This hides "Show all" on an unfiltered list.
         return listing
 
     def render_change_form(self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any) -> Any:
@@ -157,7 +157,7 @@ class ConsoleAdmin(TenantPages, ModelAdmin, _ServicesOwnTransactions):  # type: 
             kwargs["form"] = form_class
             kwargs["fields"] = list(form_class.base_fields)
             form: Any = super().get_form(request, obj, change, **kwargs)
-            form.request = request  # the class is made for this request
+            form.request = request  # The form class is created for each request.
             return form
         return super().get_form(request, obj, change, **kwargs)
 

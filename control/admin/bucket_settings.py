@@ -90,7 +90,7 @@ def tab_links(bucket: Bucket, current: str, query: str = "") -> list[Link]:
 
 
 class SettingsView(BucketView):
-    tab: Any = None  # given by `as_view`
+    tab: Any = None  # `as_view` sets this.
 
     def get(self, request: HttpRequest) -> HttpResponse:
         return self._show(request, self.stored())

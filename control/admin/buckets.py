@@ -54,7 +54,7 @@ class BucketChangeForm(ServiceForm):
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
         self.initial["relations"] = bucket_relations.is_on(self.instance)
-        if tenant_of(self.request) is not None:  # it takes room of all tenants
+        if tenant_of(self.request) is not None:  # The profile affects the capacity that all tenants share.
             profile = self.fields["profile"]
             profile.disabled = True
             profile.help_text = "How its objects are protected against lost drives. A SuperAdmin can change it."

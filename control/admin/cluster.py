@@ -97,7 +97,7 @@ class ClusterView(View):
         try:
             now = str(cluster_status.status().redundancy)
         except (DatabaseError, InterfaceError):
-            now = ""  # what is asked for says so itself
+            now = ""  # The action itself will report the database error.
         context = {
             **self.admin.admin_site.each_context(request),
             "title": "Cluster",
@@ -147,7 +147,8 @@ def _shown(status: ClusterStatus) -> dict[str, Any]:
     healing = healing_row(status.healing)
     left = status.healing.left
     return {
-        "troubles": [trouble for trouble in status.troubles if trouble != f"{status.healing.pause}."],  # it has its own
+        # The pause is displayed separately.
+        "troubles": [trouble for trouble in status.troubles if trouble != f"{status.healing.pause}."],
         "healing": healing,
         "database": status.database,
         "redundancy": redundancy_row(status.redundancy),

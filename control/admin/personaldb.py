@@ -30,7 +30,7 @@ class PersonalDbGroupAdmin(ConsoleAdmin):
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[PersonalDbGroupRow]:
         rows: QuerySet[PersonalDbGroupRow] = super().get_queryset(request)
-        return rows.exclude(bucket_id=None)  # these are being deleted
+        return rows.exclude(bucket_id=None)  # Groups without a bucket are being deleted.
 
     @admin.display(description="Group")
     def shared_as(self, group: PersonalDbGroupRow) -> str:

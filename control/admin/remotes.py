@@ -65,7 +65,7 @@ class RemoteAdmin(ConsoleAdmin):
     change_form_class = RemoteChangeForm
     removable = True
     tenant_paths = ("tenant",)
-    changed_by_tenants = False  # to where nodes send requests is for those who run them to say
+    changed_by_tenants = False  # Only operators may choose where nodes send requests.
 
     def remove(self, row: Remote, origin: Origin) -> None:
         remotes.delete(row, origin=origin)

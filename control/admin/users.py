@@ -15,8 +15,8 @@ from control.models import AdminUser, Role
 from control.services.accounts import admin_users
 from control.services.origin import Origin
 
-admin.site.unregister(Group)  # roles decide; groups would only seem to
-admin.site.unregister(TokenProxy)  # its page shows the tokens of others, super admins' included, to every viewer
+admin.site.unregister(Group)  # Permissions come from roles, so groups have no effect.
+admin.site.unregister(TokenProxy)  # This page would show all tokens to every viewer, including those of super admins.
 
 
 _HELP = {"tenant": "Of a tenant admin, who sees and changes nothing else."}

@@ -51,7 +51,7 @@ class WebhookAdmin(IssuingAdmin):
     change_form_class = WebhookChangeForm
     removable = True
     tenant_paths = ("tenant",)
-    changed_by_tenants = False  # to where nodes send requests is for those who run them to say
+    changed_by_tenants = False  # Only operators may choose where nodes send requests.
 
     def remove(self, row: Webhook, origin: Origin) -> None:
         webhooks.delete(row, origin=origin)

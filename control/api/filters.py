@@ -15,7 +15,7 @@ from rest_framework.exceptions import ValidationError
 from rest_framework.request import Request
 
 PUBLIC_NAMES = {
-    "app__name": "app_name",  # `app` is its id
+    "app__name": "app_name",  # The `app` filter takes the app's ID.
     "app__tenant__name": "tenant",
     "cell__name": "cell",
     "iam_groups__name": "group",

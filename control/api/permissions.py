@@ -10,7 +10,7 @@ from rest_framework.request import Request
 from control.models import Role
 
 if TYPE_CHECKING:
-    from rest_framework.views import APIView  # loads the permissions itself
+    from rest_framework.views import APIView  # DRF's views import this module, so a runtime import would be circular.
 
 
 class OfWholeDeployment(BasePermission):

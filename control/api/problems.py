@@ -23,7 +23,7 @@ CONTENT_TYPE = "application/problem+json"
 RETRY_AFTER_SECONDS = 5
 _ROOT = "/api/"
 
-# The nearest class of the tree decides; a test proves that every error has one.
+# An error gets the status of its nearest base class. A test checks that every error has one.
 STATUS_OF: dict[type[errors.DomainError], int] = {
     errors.NotFound: status.HTTP_404_NOT_FOUND,
     errors.Refused: status.HTTP_403_FORBIDDEN,

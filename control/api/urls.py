@@ -97,5 +97,6 @@ urlpatterns = [
     path("token/", TokenView.as_view(), name="api-token"),
     path("schema/", SpectacularAPIView.as_view(), name="api-schema"),
     path("docs/", SpectacularSwaggerView.as_view(url_name="api-schema"), name="api-docs"),
-    re_path(r"^(?:.*/)?$", NothingView.as_view()),  # with a slash: one that was forgotten is added first
+    # Match only paths with a trailing slash, so that Django can still append a missing one.
+    re_path(r"^(?:.*/)?$", NothingView.as_view()),
 ]

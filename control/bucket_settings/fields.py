@@ -180,7 +180,7 @@ def _inputs(fields: tuple[Field, ...], element: Element, prefix: str) -> list[In
 
 def _fill(fields: tuple[Field, ...], element: Element, given: Mapping[str, list[str]], prefix: str) -> None:
     if not any(prefix + each.name in given for each in fields):
-        return  # not part of the form
+        return  # These fields were not part of the form.
     for each in fields:
         typed = given.get(prefix + each.name, [])
         if each.kind is Kind.LINES:

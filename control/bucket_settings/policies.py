@@ -40,7 +40,7 @@ def _add(parent: Element, name: str, value: Any, *, listed: bool = False) -> Non
             _add(parent, name, each, listed=True)
         return
     if name == "Principal" and value == _EVERYBODY:
-        value = {"AWS": _EVERYBODY}  # means the same, and has one place for everybody and for some
+        value = {"AWS": _EVERYBODY}  # This form is equivalent, and lets one field edit both `*` and named principals.
     element = SubElement(parent, name, {_LISTED: "1"} if listed else {})
     if isinstance(value, dict) and value:
         element.set(_MAPPING, "1")

@@ -126,17 +126,18 @@ class InvalidationListener:
             except (psycopg.Error, OSError, TimeoutError) as error:
                 if self._listening.is_set():
                     retry_seconds = _RECONNECT_BACKOFF.first_seconds
-                    replace_connections()  # to the same server: no request shall find out that they are dead
+                    replace_connections()  # Pooled connections to the same server are probably dead too.
                 if isinstance(error, _Deaf):
                     retry_seconds = DEAF_RETRY_SECONDS
-                if str(error) != self.trouble or not isinstance(error, _Deaf):  # a pooler is no news each minute
+                # Log a repeated probe failure only once.
+                if str(error) != self.trouble or not isinstance(error, _Deaf):
                     logger.warning("Lost the LISTEN connection", extra={"error": str(error)})
                 self.trouble = str(error)
             finally:
                 self._listening.clear()
                 self._forgetful.hears_nothing()
                 self.changes.show(None)
-            # Spread, so that the workers of a restarted database do not come back all at once.
+            # Add jitter, so that workers do not all reconnect at once after a database restart.
             await asyncio.sleep(retry_seconds * random.uniform(0.5, 1.0))  # noqa: S311 - no secret
             retry_seconds = _RECONNECT_BACKOFF.next_seconds(retry_seconds)
 
@@ -175,7 +176,7 @@ class InvalidationListener:
         async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
             async with await self._connect(self._database_url) as other:
                 if await _share_sessions(connection, other):
-                    raise _Deaf  # a LISTEN would stay behind in a session that others use next
+                    raise _Deaf  # A LISTEN would remain in a session that other clients reuse.
                 await connection.execute(sql.SQL("LISTEN {}").format(channel))
                 await other.execute(sql.SQL("NOTIFY {}").format(channel))
         async with contextlib.aclosing(connection.notifies(timeout=PROBE_TIMEOUT_SECONDS)) as notices:
@@ -191,7 +192,7 @@ class InvalidationListener:
         try:
             answered, _ = await asyncio.wait([ping], timeout=PING_TIMEOUT_SECONDS)
             if not answered:
-                # At once: psycopg takes ten seconds more to give up a statement that nobody answers.
+                # Invalidate now, because psycopg takes another ten seconds to cancel the statement.
                 self._forgetful.hears_nothing()
                 raise TimeoutError(f"the database did not answer in {PING_TIMEOUT_SECONDS:g} s")
             [snapshot] = await ping.result().fetchone() or [None]

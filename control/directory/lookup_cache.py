@@ -53,8 +53,8 @@ class LookupCache(Generic[V]):
         self._clock = clock
         self._age_cap_seconds = float("inf")
         self._max_age_seconds = ttl_seconds
-        # Two dictionaries, so that a flood of unknown keys cannot push out what is in use. Both are in order of
-        # insertion, and the oldest goes first: a read costs one look-up and no bookkeeping.
+        # Negative entries are separate, so that a flood of unknown keys cannot evict entries in use. Eviction is FIFO,
+        # so reads need no bookkeeping.
         self._found: dict[str, tuple[V, float]] = {}
         self._missing: dict[str, float] = {}
         self._lookups: dict[str, _Lookup[V]] = {}
@@ -80,7 +80,7 @@ class LookupCache(Generic[V]):
         lookup = self._lookups.get(key)
         if lookup is None:
             lookup = self._begin(key)
-        # Shielded: one impatient caller must not cancel the lookup of the others.
+        # Shield the shared lookup, so that one canceled caller does not cancel it for the others.
         return await asyncio.shield(lookup.future)
 
     def drop(self, key: str) -> None:
@@ -118,7 +118,7 @@ class LookupCache(Generic[V]):
     def _begin(self, key: str) -> _Lookup[V]:
         if len(self._lookups) >= self._lookups_limit:
             raise Overloaded(f"The lookup of {self._what}")
-        # Ages count from before the read: the answer may be that old when it arrives.
+        # Measure the age from the start of the lookup, because the result may already be that old.
         lookup = _Lookup(self._start(key), self._clock())
         self._lookups[key] = lookup
         lookup.future.add_done_callback(lambda future: self._finished(key, lookup, future))

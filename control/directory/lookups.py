@@ -109,7 +109,7 @@ class DjangoDirectory:
             lambda key: self._readers.submit(_load_encryption_key, key, self._key_ring),
             capacity=ENCRYPTION_KEYS,
         )
-        # Until a listener says that it hears of changes, nothing may be trusted for long.
+        # Keep cache lifetimes short until the invalidation listener has connected.
         self.hears_nothing()
 
     def close(self) -> None:
@@ -126,7 +126,7 @@ class DjangoDirectory:
         disabled.
         """
         if "\0" in access_key:
-            return None  # the native API lets any text through, and no text of the database holds NUL
+            return None  # The native API accepts any string, but PostgreSQL text cannot contain NUL.
         return await self._credentials.get(access_key)
 
     async def session(self, access_key: str, token: str) -> Credential | None:
@@ -259,7 +259,7 @@ class DjangoDirectory:
             self._encryption_keys.drop(f"{tenant_id}/{name}")
         return await self.encryption_key(tenant_id, name)
 
-    # What the listener says
+    # Invalidation
 
     def forget(self, kind: str, key: str) -> None:
         """Invalidate the cache entries that a change affects, so that the next lookup reads the database."""
@@ -277,8 +277,8 @@ class DjangoDirectory:
             case Changed.ENCRYPTION_KEY:
                 self._encryption_keys.drop_where(lambda found: str(found.tenant_id) == key)
             case Changed.TRACE:
-                pass  # nothing that is cached
-            case _:  # of a newer version, during a rolling upgrade: better to forget too much
+                pass  # Trace notifications affect no cache.
+            case _:  # A newer version can send unknown kinds during a rolling upgrade, so invalidate everything.
                 self.forget_all()
 
     def forget_all(self) -> None:

@@ -55,12 +55,12 @@ class Call:
 
     def __init__(self, request: AccountCall, subject: Subject, deployment: Deployment) -> None:
         self._request = request
-        # Clients send the policies of files with the byte-order mark that Windows puts before them.
+        # Policies read from files on Windows may start with a byte-order mark.
         self._parameters = {name: value.removeprefix("\ufeff") for name, value in request.parameters.items()}
         self.subject = subject
         self.deployment = deployment
 
-    # Who asks
+    # Caller
 
     @property
     def principal(self) -> Principal:
@@ -123,7 +123,7 @@ class Call:
             tags[key] = self._parameters.get(f"{name}.member.{len(tags) + 1}.Value", "")
         return tags
 
-    # What is asked about
+    # Target resources
 
     @property
     def users(self) -> QuerySet[App]:

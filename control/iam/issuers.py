@@ -79,7 +79,7 @@ class IssuerKeys:
         if time.monotonic() - failed_at < FAILED_SECONDS:
             raise IssuerUnreachable(issuer, reason)
         fetching = self._fetching.get(source) or self._begin(source)
-        # Shielded: whoever gives up must not take it from the others.
+        # Shield the shared fetch, so that one canceled caller does not cancel it for the others.
         return _pick(await asyncio.shield(fetching), key_id)
 
     def _begin(self, source: Source) -> asyncio.Future[jwt.PyJWKSet]:
@@ -133,12 +133,12 @@ def _get(url: str, thumbprints: Collection[str], *, plain: bool) -> dict[str, An
     if parts.scheme != "https" and not (plain and parts.scheme == "http"):
         raise ValueError(f"{url[:200]} is not https, and OIDC_PLAIN_HTTP_ISSUERS does not name it")
     connection = _connect(parts, thumbprints)
-    # A timeout counts from byte to byte; whoever sends one every few seconds would keep the thread for ever.
+    # The socket timeout applies to each read, so a slow sender could hold this thread forever.
     patience = threading.Timer(WHOLE_SECONDS, _cut, (connection,))
     patience.start()
     try:
         connection.request("GET", parts.path + (f"?{parts.query}" if parts.query else ""))
-        with connection.getresponse() as response:  # it holds the socket, too
+        with connection.getresponse() as response:  # The response also holds the socket open.
             body = response.read(MAX_DOCUMENT_BYTES + 1)
     finally:
         patience.cancel()
@@ -161,7 +161,7 @@ def _connect(url: SplitResult, thumbprints: Collection[str]) -> HTTPConnection:
     try:
         connection.connect()
     except ssl.SSLCertVerificationError:
-        # No authority that is known here vouches for it: then the provider's thumbprints must.
+        # No trusted CA signed the certificate, so it must match one of the provider's thumbprints.
         unchecked = ssl.create_default_context()
         unchecked.check_hostname, unchecked.verify_mode = False, ssl.CERT_NONE
         connection = make_connection(url, unchecked, TIMEOUT_SECONDS)

@@ -113,7 +113,7 @@ def list_policy_versions(call: Call) -> Result:
         listed = {("", 0): {"VersionId": "v1", "IsDefaultVersion": True, "CreateDate": policy.created_at}}
     else:
         listed = {("", _MOST_VERSIONS - row.number): _version(policy, row) for row in policy.versions.all()}
-    found, rest = call.page_of(listed)  # the newest first
+    found, rest = call.page_of(listed)  # The newest version comes first.
     return {"Versions": found, **rest}
 
 

@@ -38,7 +38,7 @@ def create_open_id_connect_provider(call: Call) -> Result:
 def get_open_id_connect_provider(call: Call) -> Result:
     provider = provider_of(call)
     return {
-        "Url": provider.url.removeprefix("https://"),  # as AWS has it, which knows no other scheme
+        "Url": provider.url.removeprefix("https://"),  # AWS omits the scheme, because it supports only HTTPS.
         "ClientIDList": provider.client_ids,
         "ThumbprintList": provider.thumbprints,
         "CreateDate": provider.created_at,

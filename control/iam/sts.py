@@ -95,7 +95,7 @@ def find_role(arn: str, accountless_tenant: str) -> IamRole | None:
         raise InvalidArgument("roleArn", arn[:256], "it is no ARN of a role.")
     account, path, name = match.groups()
     tenant = account or accountless_tenant
-    if account and account == accountless_tenant:  # Its ARNs name no account.
+    if account and account == accountless_tenant:  # This tenant's ARNs have an empty account field.
         return None
     rows = IamRole.objects.select_related("tenant").filter(tenant__name=tenant, tenant__enabled=True)
     return rows.filter(name=name, path=path).first()

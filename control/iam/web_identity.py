@@ -47,7 +47,7 @@ def find(call: Call) -> Asked:
 
     Raises `InvalidToken` if the token is malformed or the role's tenant has no such provider.
     """
-    token = call.text("WebIdentityToken").strip()  # SDKs send the file that holds it as it is, with its last line break
+    token = call.text("WebIdentityToken").strip()  # SDKs send the token file with its trailing newline.
     arn = call.text("RoleArn")
     if len(token) > MAX_TOKEN_CHARACTERS:
         raise InvalidToken(f"it has more than {MAX_TOKEN_CHARACTERS} characters")

@@ -29,7 +29,7 @@ class _EscapingOutput(OutputWrapper):
 class AnvilCommand(BaseCommand):
     requires_system_checks: tuple[str, ...] = ()
     _called_from_command_line: bool
-    # Django takes these for every command. They work, and would hide what an operator looks for.
+    # Django adds these options to every command. They still work, but would clutter the help.
     suppressed_base_arguments = {
         "--version", "--verbosity", "--settings", "--pythonpath", "--traceback", "--no-color", "--force-color",
     }  # fmt: skip

@@ -68,7 +68,7 @@ class AdminUser(AbstractUser):
         has_new_password = getattr(self, "_password", None) is not None and not self._state.adding
         with transaction.atomic():
             super().save(*args, **kwargs)
-            if has_new_password:  # Django ends the sessions, which are bound to the password's hash
+            if has_new_password:  # Django ends the sessions itself, because they are bound to the password hash.
                 apps.get_model("authtoken", "Token")._default_manager.filter(user=self).delete()
 
     @property

@@ -23,7 +23,7 @@ def marked(snippet: str, wanted: Iterable[Term], word_forms: Collection[str] = (
     for token in tokens(snippet):
         for word in words:
             if token.text in (word.text, *word_forms) or (word.prefix and token.text.startswith(word.text)):
-                # A single character of a dense script matches the pair that it begins.
+                # In a script without spaces, a single character matches the bigram that starts with it.
                 end = token.start + 1 if word.dense and word.prefix and len(word.text) == 1 else token.end
                 flags[token.start : end] = b"\1" * (end - token.start)
     return [

@@ -37,7 +37,7 @@ class Uploads:
             self.objects.ask("HEAD", key)
         except StoreRefusal as refusal:
             if refusal.status in (HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN):
-                return False  # who may only write learns it from no one
+                return False  # A write-only identity must not learn whether the object exists.
             raise
         return True
 

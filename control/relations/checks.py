@@ -106,7 +106,7 @@ def _answers(
     for _ in range(TRIES):
         try:
             questions = asked(schema)
-        except NotDefined:  # or it is now, and this process does not know it yet
+        except NotDefined:  # The cached schema may be stale.
             before, (changed_at, schema) = changed_at, schemas.renewed(tenant_id)
             if changed_at == before:
                 raise

@@ -38,7 +38,7 @@ def write(tenant: Tenant, updates: Sequence[Update], conditions: Sequence[Condit
         raise InvalidArgument("updates", max(len(updates), len(conditions)), f"at most {MAX_UPDATES} are made at once")
     _check_each_once(updates)
     kinds = {update.change for update in updates}
-    # Two writers may wait for each other's rows, unless each has one statement that takes them in order.
+    # Two writers can deadlock unless each locks its rows in order in a single statement.
     in_order = len(updates) <= 1 or (len(kinds) == 1 and Change.DELETE not in kinds)
     if len(updates) >= MANY:
         relation_rows.learn_size()

@@ -76,7 +76,7 @@ def write(tenant: Tenant, text: str, *, origin: Origin) -> Schema:
             raise NoSuchResource("tenant", tenant.name)
         row = RelationSchema.objects.select_for_update().filter(tenant_id=tenant.pk).first()
         before = parse_schema(row.text) if row else EMPTY
-        # They are no relationships any more, and no delete finds them.
+        # Purge expired rows, which ordinary deletes no longer match.
         Relation.objects.filter(tenant_id=tenant.pk, expires__lte=Now()).delete()
         for what, relations in _gone(before, schema):
             if relations.filter(tenant_id=tenant.pk).exists():

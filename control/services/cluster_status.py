@@ -109,7 +109,7 @@ class ClusterStatus:
         said = {
             store.number for node, trouble in zip(self.nodes, found, strict=True) if trouble for store in node.stores
         }
-        # Repairs that have been tried know of some of the unreadable objects only.
+        # Failed repairs account for only some of the unreadable objects.
         known = self.repair.unreadable_concern if self.redundancy.short.unreadable else None
         concerns = [concern for concern in self.repair.concerns if concern.away not in said and concern != known]
         found += [each.text if each.away is None else f"{each.text} {each.advice}" for each in concerns]

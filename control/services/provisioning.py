@@ -22,7 +22,7 @@ DEFAULT_TENANT = "default"
 DEFAULT_APP = "root"
 DEFAULT_USER = "admin"
 
-_LOCK = 0x616E76696C_70  # "anvil" "p": the advisory lock that lets one node provision at a time
+_LOCK = 0x616E76696C_70  # This advisory lock ("anvilp" in ASCII) lets only one node provision at a time.
 
 
 @dataclass(frozen=True, slots=True)

@@ -111,7 +111,7 @@ def arranged(rows: Sequence[Point], span: Span, now: datetime) -> History:
             held.add(Point(row.starts, 0, 0, 0, 0, 0, *(getattr(row, name) for name in _LEVELS)))
         elif (place := places.get(beginning(row.starts, span.minutes))) is not None:
             place.add(row)
-    for point in points:  # what was not measured again has not changed
+    for point in points:  # Carry the last measurement forward into steps that have none.
         for name in _LEVELS:
             if getattr(point, name) is None:
                 setattr(point, name, getattr(held, name))

@@ -70,7 +70,7 @@ _OF_GROUPS: Final[Mapping[str, tuple[tuple[Group, Permission], ...]]] = {
     "authenticated-read": ((Group.AUTHENTICATED_USERS, Permission.READ),),
 }
 _OF_BUCKET_OWNER: Final[Mapping[str, Permission | None]] = {
-    "aws-exec-read": None,  # lets EC2 read machine images, and there is none
+    "aws-exec-read": None,  # This grants access to EC2, which does not exist here.
     "bucket-owner-read": Permission.READ,
     "bucket-owner-full-control": Permission.FULL_CONTROL,
 }

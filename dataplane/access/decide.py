@@ -133,7 +133,7 @@ def consult(rules: BucketRules, question: Question, *, below: bool = False) -> R
         return _of_bucket(rules, question, below=below)
     standing = principal.policies.standing(question, below=below)
     if standing is Standing.CAPPED:
-        # Then only who names this very caller in the bucket's policy lets it in.
+        # The bucket policy can then allow the request only by naming this exact caller.
         question = replace(question, session_only=True)
     return replace(_of_bucket(rules, question, below=below), standing=standing)
 
@@ -169,7 +169,7 @@ def _acl_reach(rules: BucketRules, question: Question) -> tuple[Reach | None, li
     writes = "s3:PutObject" in question.actions and not question.own_tenant
     for action in question.actions:
         if writes and action == "s3:PutObjectAcl":
-            found.append(Reach.GROUP)  # of what will be his own
+            found.append(Reach.GROUP)  # The caller will own the object.
             continue
         permission = bucket_permission("s3:PutObject" if writes and action == "s3:PutObjectTagging" else action)
         how = permission and reach(
@@ -211,7 +211,7 @@ def decide(
         return _opened(action, bucket, ruling) or _ANONYMOUS
     has_grant = _has_grant(principal, action, resource)
     if has_grant and ruling is SILENT and (bucket is None or bucket.tenant_id == principal.tenant_id):
-        return _GRANTED  # nearly every request
+        return _GRANTED  # This is the common case.
     own = _own_side(ruling, has_grant=has_grant)
     return _both_sides(principal, action, bucket, ruling, own)
 

@@ -36,13 +36,13 @@ def key_scope(
     found = KeyScope() if is_foreign else own
     closed = rules.block.ignore_public_acls or rules.block.restrict_public_buckets
     if bucket.public_read and action == OBJECT_READ and not closed:
-        # Policies of the caller may still deny it.
+        # The caller's policies may still deny access.
         is_sure = principal is None or principal.policies is None
         found = KeyScope(ALL_KEYS) if is_sure else KeyScope(found.sure, without(ALL_KEYS, found.sure))
     if rules.policy is None or question is None:
         return found
     said = scope_of_policy(rules.policy, question, bucket.name)
-    # Policies and the tenant of the caller have to let it out, too.
+    # The caller's own policies and tenant must also allow access.
     is_sure = not is_foreign and principal is not None and principal.policies is None
     more = said.allowed if is_sure else KeyScope(perhaps=said.allowed.possible)
     return found.joined(more).doubting(said.denied)

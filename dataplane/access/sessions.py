@@ -85,7 +85,7 @@ def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
         secret_key=said["s"],
         kind=PrincipalKind(said["k"]),
         behind=said["b"],
-        # Earlier releases do not say the last two, and read tokens that do.
+        # Earlier releases omit the last two fields, and ignore them when reading.
         session=Session(said["n"], said["i"], said["e"], said.get("d", ""), tuple(said.get("r", ()))),
         policies=None if said["p"] is None else tuple(said["p"]),
         tags={key: tuple(values) for key, values in said["t"].items()},

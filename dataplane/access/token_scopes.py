@@ -82,7 +82,7 @@ class ScopedPolicies:
             return True
         if action == _LIST_BUCKET:
             needed = actions.OBJECT_LIST
-            if not below:  # scopes on keys cover a list of those that have their prefix
+            if not below:  # Key scopes allow a listing within their prefix.
                 prefix = question.values("s3:prefix")
                 wanted = f"{resource}/{prefix[0] if isinstance(prefix, tuple) else ''}"
                 return any(matches(scope, needed, wanted) for scope in self.scopes)

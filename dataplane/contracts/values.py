@@ -95,7 +95,7 @@ class Principal:
 
     tenant_id: int
     tenant_name: str
-    app_id: int  # the role's id, and its name, where one was assumed
+    app_id: int  # For an assumed role, this and `app_name` identify the role.
     app_name: str
     access_key: str
     grants: tuple[Grant, ...] = ()
@@ -110,7 +110,7 @@ class Principal:
     accountless: bool = False
     """Whether ARNs leave out the account (the tenant), as Ceph's do."""
     rates: Rates | None = None
-    quota_bytes: int | None = None  # of its tenant, for writes that go to no bucket
+    quota_bytes: int | None = None  # The tenant's quota applies to writes outside buckets.
 
     @property
     def account(self) -> str:
@@ -166,13 +166,13 @@ class DocumentKind(enum.StrEnum):
     INVENTORY = "inventory"
     LIFECYCLE = "lifecycle"
     LOGGING = "logging"
-    LOGGING_TARGET = "logging-target"  # Anvil's own: named by the id of another tenant's bucket that gets the logs
+    LOGGING_TARGET = "logging-target"  # Anvil only; named by the ID of another tenant's log target bucket
     METRICS = "metrics"
     NOTIFICATION = "notification"
     OWNERSHIP = "ownership"
     POLICY = "policy"
     PUBLIC_ACCESS_BLOCK = "public-access-block"
-    RELATIONS = "relations"  # Anvil's own: there where relationships let callers in
+    RELATIONS = "relations"  # Anvil only; present if relationships can grant access
     REPLICATION = "replication"
     REQUEST_PAYMENT = "request-payment"
     TAGGING = "tagging"
@@ -398,11 +398,11 @@ class ObjectVersion:
     seal: ObjectSeal | None = None
     in_versioned_bucket: bool = False
     """Whether the bucket's versioning is enabled or suspended. It is set only for null versions."""
-    acl: str = ""  # as `ObjectAttributes.acl`
+    acl: str = ""  # See `ObjectAttributes.acl`.
     replication: str = ""  # a `ReplicationStatus`
     restored_until: datetime | None = None
     """The expiry of the restore, for an object in one of the `ARCHIVES` classes."""
-    parts_start: int = 0  # where the first of `parts` begins: a `Portion` comes with those that it touches
+    parts_start: int = 0  # The offset of the first of `parts`; a `Portion` loads only the parts that it overlaps.
 
 
 @dataclass(frozen=True, slots=True)

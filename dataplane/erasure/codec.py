@@ -36,7 +36,7 @@ class Codec:
         if profile.k < 1 or profile.m < 0 or profile.shards > MAX_SHARDS:
             raise ValueError(f"the codec cannot do {profile}: k >= 1, m >= 0, at most {MAX_SHARDS} shards")
         self.profile = profile
-        # m = 0 is refused by the library and needs no coding.
+        # The library rejects m = 0, which needs no coding.
         self._driver = (
             ECDriver(k=profile.k, m=profile.m, ec_type="isa_l_rs_cauchy", chksum_type="none") if profile.m else None
         )

@@ -46,7 +46,7 @@ class KeyUses:
         changes = await self._changes()
         first_changes = await self._rows.read_cursor(NAME) or {}
         if self._key_id not in first_changes:
-            # The first key that is counted may have sealed all that there is.
+            # The first key that is tracked may have encrypted all existing objects.
             first_changes[self._key_id] = changes if first_changes else 0
             await self._rows.save_cursor(NAME, lease.holder, lease.token, first_changes)
         uses = changes - first_changes[self._key_id]

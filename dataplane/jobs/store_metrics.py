@@ -31,7 +31,7 @@ class MeasureStores:
     async def run(self) -> None:
         for number, space in (await self._spaces()).items():
             store = str(number)
-            # Of a store that is away nothing is known; what it had is no room now.
+            # An unavailable store is reported as having no free space.
             metrics.STORE_FREE_BYTES.labels(store).set(space.free_bytes if isinstance(space, StoreSpace) else 0)
             if isinstance(space, StoreSpace):
                 metrics.STORE_CAPACITY_BYTES.labels(store).set(space.total_bytes)

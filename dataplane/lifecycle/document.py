@@ -30,7 +30,7 @@ def _set(value: Any) -> Any:
     return [_set(each) for each in value] if isinstance(value, list | tuple) else value
 
 
-# As many buckets as a worker serves at a time; a thousand rules take a megabyte.
+# The cache covers the buckets that a worker serves at a time. A thousand rules take about 1 MB.
 @lru_cache(maxsize=64)
 def read_configuration(text: str) -> Configuration:
     """Parse stored lifecycle rules.

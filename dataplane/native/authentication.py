@@ -120,7 +120,7 @@ class Callers:
             credential = await self._directory.session(client_id, session_token)
         else:
             credential = await self._directory.credential(client_id)
-        # An unknown id is compared too, with something that cannot be sent: the time taken tells nothing.
+        # An unknown id is compared with a random secret, so that timing does not reveal whether it exists.
         expected = secrets.token_hex() if credential is None else credential.secret_key
         if not hmac.compare_digest(expected.encode(), client_secret.encode()) or credential is None:
             raise InvalidCredential(client_id)

@@ -10,7 +10,7 @@ async def change_of(admitted: Admitted) -> str:
     """Return the change number of a write that has just committed, or "" if the bucket has no index."""
     try:
         fence = admitted.searches.fence
-    except DomainError:  # this node has no searches
+    except DomainError:  # This node has no search service.
         return ""
     change = await fence.after_write(admitted.bucket.id)
     return "" if change is None else str(change)

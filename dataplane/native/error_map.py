@@ -12,7 +12,7 @@ from dataplane import errors
 
 STATUSES: dict[type[errors.DomainError], StatusCode] = {
     errors.DomainError: StatusCode.UNKNOWN,
-    # The thing is not there, or hidden
+    # Missing or hidden resources
     errors.NotFound: StatusCode.NOT_FOUND,
     errors.NoSuchBucket: StatusCode.NOT_FOUND,
     errors.NoSuchKey: StatusCode.NOT_FOUND,
@@ -20,14 +20,14 @@ STATUSES: dict[type[errors.DomainError], StatusCode] = {
     errors.BrokenLink: StatusCode.NOT_FOUND,
     errors.NoSuchUpload: StatusCode.NOT_FOUND,
     errors.NoSuchResource: StatusCode.NOT_FOUND,
-    # Who asks, and may they
+    # Authentication and authorization
     errors.Refused: StatusCode.PERMISSION_DENIED,
     errors.AccessDenied: StatusCode.PERMISSION_DENIED,
     errors.InvalidCredential: StatusCode.UNAUTHENTICATED,
     errors.InvalidToken: StatusCode.UNAUTHENTICATED,
     errors.WrongCustomerKey: StatusCode.PERMISSION_DENIED,
     errors.ExpiredToken: StatusCode.UNAUTHENTICATED,
-    # The state forbids it: ABORTED may be tried again, FAILED_PRECONDITION not before the state has changed
+    # State conflicts. ABORTED can be retried, and FAILED_PRECONDITION only after the state has changed.
     errors.Conflict: StatusCode.FAILED_PRECONDITION,
     errors.BucketAlreadyExists: StatusCode.ALREADY_EXISTS,
     errors.BucketAlreadyOwnedByYou: StatusCode.ALREADY_EXISTS,
@@ -54,7 +54,7 @@ STATUSES: dict[type[errors.DomainError], StatusCode] = {
     errors.LeaseLost: StatusCode.FAILED_PRECONDITION,
     errors.NotModified: StatusCode.FAILED_PRECONDITION,
     errors.InvalidRange: StatusCode.OUT_OF_RANGE,
-    # The request itself
+    # Invalid requests
     errors.BadInput: StatusCode.INVALID_ARGUMENT,
     errors.InvalidArgument: StatusCode.INVALID_ARGUMENT,
     errors.InvalidBucketName: StatusCode.INVALID_ARGUMENT,
@@ -83,7 +83,7 @@ STATUSES: dict[type[errors.DomainError], StatusCode] = {
     errors.TooManyBuckets: StatusCode.RESOURCE_EXHAUSTED,
     errors.TooManyDocuments: StatusCode.RESOURCE_EXHAUSTED,
     errors.ObjectLocked: StatusCode.PERMISSION_DENIED,
-    # Not now
+    # Availability
     errors.Unavailable: StatusCode.UNAVAILABLE,
     errors.Overloaded: StatusCode.RESOURCE_EXHAUSTED,
     errors.QuorumNotReached: StatusCode.UNAVAILABLE,

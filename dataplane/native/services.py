@@ -100,7 +100,7 @@ def native_services(
                     lambda server: leases_pb2_grpc.add_LeaseServiceServicer_to_server(of_leases, server),  # type: ignore[no-untyped-call]
                 )
             )
-    if relations is not None and find_spec("authzed") is not None:  # the extra `relations`
+    if relations is not None and find_spec("authzed") is not None:  # This needs the `relations` extra.
         services += _relation_services(relations, callers)
     return services
 

@@ -33,7 +33,7 @@ def select_proxy(url: SplitResult) -> Proxy | None:
 
 def make_connection(url: SplitResult, tls: ssl.SSLContext, timeout_seconds: float) -> HTTPConnection:
     """Return an unconnected connection for an http or https URL. Raises `ValueError` for a bad port or proxy."""
-    # Without a port http.client takes the last group of an IPv6 address for one.
+    # Always pass a port, or http.client treats the last group of an IPv6 address as one.
     host = url.hostname or ""
     if url.scheme != "https":
         return HTTPConnection(host, url.port or HTTP_PORT, timeout=timeout_seconds)

@@ -66,7 +66,7 @@ class NotifyWebhook:
         self._webhooks = webhooks
         self._timeout_seconds = timeout_seconds
         self._clock = clock
-        # More than run at once: looking up a name can outlast the timeout, and must not keep others waiting.
+        # Keep spare threads, because a DNS lookup can outlast the timeout and must not block other deliveries.
         self._calls = CallPool(4 * CONCURRENCY, "webhook")
         self._resting: dict[int, float] = {}
 

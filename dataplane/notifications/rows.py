@@ -9,7 +9,7 @@ from dataplane.metadata.tasks.kinds import TaskKind
 
 NAME = "notifications"
 
-# Living and dead ones are in different indexes.
+# Live and dead tasks are in separate indexes.
 UNSENT = statement(
     f"""
     SELECT split_part(key, '/', 1)::bigint, count(*) FROM (

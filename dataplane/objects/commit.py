@@ -37,7 +37,7 @@ class Committer:
         """Run `work`, the metadata transaction for the body `stored`, and return its result or raise its error."""
         hit("objects.before_commit")
         if stored.writer is None:
-            # Nothing to clean up: no task needed.
+            # There are no shards to clean up, so no task is needed.
             result = await work()
         else:
             task = asyncio.create_task(self._guarded(stored, work))

@@ -40,7 +40,7 @@ class DigestFeed:
     def __init__(self, digests: Sequence[Digest], pool: Executor) -> None:
         slow = [digest for digest in digests if digest.parallel]
         self._inline = [digest for digest in digests if not digest.parallel]
-        # MD5 (the first) is as slow as all others together: two lanes keep two cores busy.
+        # The first digest, MD5, is as slow as all others together, so it gets its own thread.
         self._lanes = [lane for lane in (slow[:1], slow[1:]) if lane]
         self._pool = pool
         self._running: list[asyncio.Future[None]] = []

@@ -126,7 +126,7 @@ class _BlobIntake:
     ) -> None:
         self._body = body
         self._key = key
-        # Of sealed bytes it would tell those who can guess them.
+        # A hash of SSE-C or SSE-KMS plaintext would let an attacker confirm a guess of it.
         self._content_hash = ContentHash() if settings.content_hash and key is None else None
         digests: list[Digest] = [*body.digests]
         if self._content_hash is not None:

@@ -279,7 +279,7 @@ class Uploading:
                 announced.value,
                 "the upload was not created with this checksum algorithm, or a part lacks it.",
             )
-        # Clients may send a composite one with or without the number of parts.
+        # Clients may send a composite checksum with or without the part count.
         if announced.value not in {computed.value, computed.value.partition("-")[0]}:
             raise ChecksumMismatch(announced.algorithm.value, announced.value, computed.value)
         return computed

@@ -194,7 +194,7 @@ class ObjectStore(ObjectReader):
     async def put_legal_hold(self, bucket: BucketRecord, key: str, version_id: str | None, *, on: bool) -> None:
         await self._metadata.put_legal_hold(bucket, key, version_id, on=on)
 
-    # Uploads in parts
+    # Multipart uploads
 
     async def create_upload(
         self,

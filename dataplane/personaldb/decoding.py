@@ -95,7 +95,7 @@ def _snapshot(data: bytes, tables: dict[str, Any]) -> dict[str, Any]:
     database = apsw.Connection(":memory:")
     try:
         database.deserialize("main", data)
-        if virtual_tables(database):  # before the check, which would read their indexes
+        if virtual_tables(database):  # Do this before quick_check, which would read their indexes.
             raise NotShareable("the snapshot has a virtual table, and may only have ordinary ones")
         if list(database.execute("PRAGMA quick_check(1)")) != [("ok",)]:
             raise NotShareable("the snapshot is damaged")
@@ -116,7 +116,7 @@ def _changes(data: bytes, tables: dict[str, Any]) -> dict[str, dict[str, int]]:
     """Validate a changeset, and return its numbers of inserts, updates and deletes by table."""
     counts: dict[str, Counter[str]] = {}
     try:
-        apsw.Changeset.invert(data)  # fails for a patchset, which devices cannot merge
+        apsw.Changeset.invert(data)  # This fails for a patchset, which devices cannot merge.
         for change in apsw.Changeset.iter(data):
             if change.name not in tables:
                 raise NotShareable(f"the changeset changes the table {change.name!r}, which the group does not have")

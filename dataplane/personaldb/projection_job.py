@@ -106,7 +106,7 @@ class ProjectPersonalDbs:
                 bucket = await self._delegates.bucket(bucket_id)
                 if bucket is not None:
                     await self._write(bucket, name, await self._rows.find(bucket_id, name))
-            except DomainError as error:  # of the databases or the stores: the next time
+            except DomainError as error:  # A database or store failed; the next run retries.
                 logger.warning("PersonalDB projection failed", extra={"group": name, "reason": str(error)})
 
     async def _write(self, bucket: BucketRecord, name: str, group: Group) -> None:

@@ -45,7 +45,7 @@ async def load_history(rows: GroupRows, group: Group, max_bytes: float = float("
     after, size = (group.snapshot_index or 1) - 1, 0
     while after < group.head_index and size <= max_bytes:
         if not (page := (await rows.page(group, after))[: group.head_index - after]):
-            break  # the group is being deleted
+            break  # The group is being deleted.
         for entry in page:
             statement = read_statement(entry.statement)
             if statement.kind is not Kind.SNAPSHOT or not entries:

@@ -47,7 +47,8 @@ def spread(ranking: Sequence[StoreRecord], count: int, taken: Sequence[StoreReco
     left = [store for store in ranking if store.id not in used]
     chosen: list[StoreRecord] = []
     while left and len(chosen) < count:
-        # min() is stable: among the least loaded the ranking decides. A cell with few nodes must not crowd them.
+        # min() is stable, so the ranking breaks ties. Nodes are compared first, so that the nodes of a small cell are
+        # not overloaded.
         best = min(left, key=lambda store: (on_node[store.node_id], in_cell[store.cell]))
         left.remove(best)
         on_node[best.node_id] += 1

@@ -91,7 +91,7 @@ class Check:
         known = self._memo.get(key)
         if known is not None:
             return known
-        if key in self._open:  # a circle adds nobody
+        if key in self._open:  # A cycle adds no subjects.
             self._cut = min(self._cut, self._open[key])
             return NO
         depth = len(self._open)
@@ -108,7 +108,7 @@ class Check:
         if self._cut >= depth:
             self._memo[key] = answer
             self._cut = before
-        else:  # true for as long as the outer question is open
+        else:  # The result is valid only while the outer check is in progress.
             self._cut = min(self._cut, before)
         return answer
 

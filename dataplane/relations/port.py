@@ -79,7 +79,7 @@ class Relations(Protocol):
         """Return the current change log position. Subsequent reads include at least all changes up to it."""
         ...
 
-    # Changes of all tenants, as a `Feed` reads them.
+    # These methods expose the changes of all tenants to a `Feed`.
 
     async def look(self) -> tuple[Look, str]: ...
 

@@ -159,7 +159,7 @@ def _moment(text: str | None) -> datetime | None:
         return None
     try:
         moment = datetime.fromisoformat(text)
-        in_utc = moment.astimezone(UTC)  # PostgreSQL refuses zones that Python takes
+        in_utc = moment.astimezone(UTC)  # PostgreSQL rejects some offsets that Python accepts.
     except (OverflowError, ValueError) as error:
         raise InvalidArgument("expiration", text[:64], "write it like 2030-01-31T12:00:00Z") from error
     if moment.tzinfo is None:

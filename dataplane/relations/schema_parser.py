@@ -122,7 +122,7 @@ class _Reader:
                 self._must(":")
                 relations[own] = self._subjects()
             else:
-                if self._may(":"):  # which types it yields: a remark for readers, checked by nobody
+                if self._may(":"):  # The result types are only documentation and are not checked.
                     self._list(self._type)
                 self._must("=")
                 permissions[own] = self._expression()

@@ -55,7 +55,7 @@ class Search:
         known = self._memo.get(key)
         if known is not None:
             return known
-        if key in self._open:  # a circle adds nobody
+        if key in self._open:  # A cycle adds no subjects.
             self._cut = min(self._cut, self._open[key])
             return Members()
         depth = len(self._open)

@@ -26,7 +26,7 @@ class LocalDestination:
             return
         if (await self._objects.bucket_state(self._target)).versioning is not Versioning.ENABLED:
             raise DestinationDownError(f"Versioning is not enabled in the bucket {rule.bucket!r}. Enable it.")
-        if known is not None:  # An update that fails may have been made in part.
+        if known is not None:  # A failed update may have been partially applied.
             record.set(rule.destination, Replica())
             await record.save()
         try:
@@ -77,7 +77,8 @@ class LocalDestination:
             raise self._taken()
         origin = await self._rows.origin(present.version_id)
         owners = (source.owner or attempt.bucket.tenant_name, self._target.tenant_name, "")
-        etags = (source.etag, source.parts[0].etag) if len(source.parts) == 1 else (source.etag,)  # as a copy gets it
+        # A copy of a one-part object gets the ETag of that part.
+        etags = (source.etag, source.parts[0].etag) if len(source.parts) == 1 else (source.etag,)
         is_alike = present.size == source.size and present.etag in etags and present.owner in owners
         is_ours = is_alike if origin is None else origin == attempt.bucket.id
         if is_ours and present.replication == ReplicationStatus.REPLICA:

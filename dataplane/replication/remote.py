@@ -121,7 +121,7 @@ class RemoteStores:
             ):
                 answer = Answer(reply.headers, await read_body(reply, _MAX_ANSWER_BYTES))
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
-            if isinstance(sent, _Sent) and sent.failure is not None:  # the body's, not the endpoint's
+            if isinstance(sent, _Sent) and sent.failure is not None:  # Reading the body failed, not the endpoint.
                 raise sent.failure from error
             raise Unreachable(f"{endpoint.url} does not answer: {_cause(error)}") from error
         if reply.status >= 300 or is_error_document(answer.body):

@@ -144,7 +144,7 @@ KEYS = statement(
     """
 )
 
-# A delete marker without a status does not count: older releases left those of lifecycle rules so.
+# Delete markers without a status are ignored, because older releases set none on those that lifecycle rules created.
 KEYS_THAT_WAIT = statement(
     f"""
     SELECT listed.name FROM unnest(%(keys)s::text[]) AS listed (name)

@@ -123,7 +123,7 @@ def adds_existing(former: Replication | None, fresh: Replication) -> bool:
             (rule.destination, rule.destination_id, rule.filter) for rule in rules if rule.enabled and rule.existing
         }
 
-    known = asked(former)  # Its rules have no ids if they are of format 1.
+    known = asked(former)  # Rules of format 1 have no destination ids.
     return any((name, None, which) not in known for name, _, which in asked(fresh) - known)
 
 

@@ -88,11 +88,11 @@ class ByteBudget:
                 await turn
         except BaseException as error:
             if turn.done() and not turn.cancelled():
-                self.give(count)  # granted in the same moment
+                self.give(count)  # The reservation was granted at the same time.
             else:
                 turn.cancel()
                 self._step_out(party, turn)
-                self._serve()  # it may have stood before some that fit
+                self._serve()  # This waiter may have blocked smaller ones.
             if isinstance(error, TimeoutError):
                 raise Overloaded(f"the line for {self._what}") from None
             raise
@@ -114,7 +114,7 @@ class ByteBudget:
             line.popleft()
             del self._lines[party]
             if line:
-                self._lines[party] = line  # the next turn is another's
+                self._lines[party] = line  # Move this party to the back.
             if not turn.done():
                 self.used_bytes += count
                 turn.set_result(None)

@@ -107,7 +107,7 @@ class Embeddings:
             raise EmbeddingsUnavailable(str(error)) from error
         if answer.status in _REFUSED:
             raise TextRefused(self._said(answer))
-        if answer.status in _NO_KEY:  # some answers quote a part of the key
+        if answer.status in _NO_KEY:  # Omit the body, which may quote part of the key.
             raise EmbeddingsUnavailable(f"{self.server.host} answered {answer.status}: check EMBEDDINGS_KEY")
         if answer.status != 200:
             raise EmbeddingsUnavailable(self._said(answer))

@@ -39,7 +39,7 @@ class Fence:
                 self._buckets = frozenset(each.bucket_id for each in await self._indexes.all())
             return await self._journal.next_change() if bucket_id in self._buckets else None
         except MetadataUnavailable:
-            return None  # the write itself is done
+            return None  # The write has succeeded, so it must not fail here.
 
     async def wait(self, change: int | None) -> None:
         """Wait until the indexes include everything before `change`, or everything committed so far if it is None.

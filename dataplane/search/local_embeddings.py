@@ -51,7 +51,7 @@ class LocalEmbeddings:
 
     async def of(self, texts: Sequence[str]) -> list[list[float]]:
         """Return one vector per text, in order. Raises `EmbeddingsUnavailable` or `TextRefused`."""
-        # One by one: on one core batches are no faster, and a process that is to end waits for a single text only.
+        # Embed one text at a time. Batches are no faster on one core, and a shutdown then waits for only one text.
         loop = asyncio.get_running_loop()
         return [await loop.run_in_executor(self._thread, self._of, text[: self.text_characters]) for text in texts]
 
@@ -59,7 +59,7 @@ class LocalEmbeddings:
         try:
             self._loaded = self._loaded or _Model(self._folder)
             vector = self._loaded.vector(text.encode(errors="replace").decode())
-        except Exception as error:  # both libraries raise nothing more exact
+        except Exception as error:  # Neither library raises a more specific type.
             raise EmbeddingsUnavailable(f"the model in {self._folder} does not run: {str(error)[:300]}") from error
         if not is_comparable(vector):
             raise TextRefused("the model makes no vector of it")
@@ -68,7 +68,7 @@ class LocalEmbeddings:
 
 class _Model:
     def __init__(self, folder: Path) -> None:
-        os.environ["ORT_DISABLE_TELEMETRY"] = "1"  # else it reports to its makers, from when it is imported
+        os.environ["ORT_DISABLE_TELEMETRY"] = "1"  # Set this before the import, or ONNX Runtime sends telemetry.
         os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
         import onnxruntime  # type: ignore[import-untyped]  # noqa: PLC0415  an extra
         from tokenizers import Tokenizer  # noqa: PLC0415
@@ -81,7 +81,7 @@ class _Model:
 
         options = onnxruntime.SessionOptions()
         options.intra_op_num_threads = 1
-        options.log_severity_level = 4  # what fails is raised
+        options.log_severity_level = 4  # Failures are raised, so they need no logging.
         weights = next((folder / name for name in _WEIGHTS if (folder / name).exists()), folder / _WEIGHTS[0])
         self._session = onnxruntime.InferenceSession(weights, options, providers=["CPUExecutionProvider"])
         self._inputs = [each.name for each in self._session.get_inputs()]
@@ -95,7 +95,7 @@ class _Model:
             return []
         known = {"input_ids": tokens.ids, "attention_mask": tokens.attention_mask, "token_type_ids": tokens.type_ids}
         [[found]] = self._session.run([self._output], {name: [known[name]] for name in self._inputs if name in known})
-        if found.ndim == 2:  # one for each token
+        if found.ndim == 2:  # The output has one vector per token.
             found = found[0] if self._by_first_token else found.mean(axis=0)
         return [float(number) for number in found]
 

@@ -62,7 +62,7 @@ class Walk:
             while (rest := keys.rest(start)) is not None:
                 if compared >= self.max_compared:
                     return Found(hits, start, True)
-                # Where the page ends must not tell which objects fit that the caller may not read.
+                # The end of a page must not reveal which unreadable objects match.
                 most = min(COMPARED_AT_ONCE, self.max_compared - compared)
                 stretch = await (names or self.rows).stretch(rest, limit=at_once, most=most)
                 compared += stretch.compared
@@ -70,7 +70,7 @@ class Walk:
                 if len(hits) >= self.limit:
                     return Found(hits[: self.limit], after(hits[self.limit - 1].key))
                 start = rest.stop if stretch.next_start is None else stretch.next_start
-                at_once = max(at_once, min(4 * at_once, MOST_AT_ONCE))  # the caller may read few of them
+                at_once = max(at_once, min(4 * at_once, MOST_AT_ONCE))  # Few of the matches may be readable.
         return Found(hits, None)
 
     async def by_field(self, search: OrderedSearch, start: str) -> Found:
@@ -106,7 +106,7 @@ class Walk:
                 last = next(match for match in rest if match.key == hits[-1].key)
                 return Found(hits, last.place)
             start += at_once
-            at_once = min(4 * at_once, MOST_AT_ONCE)  # the caller may read few of them
+            at_once = min(4 * at_once, MOST_AT_ONCE)  # Few of the matches may be readable.
         return Found(hits, None)
 
     async def _of_matches(self, matches: Sequence[Match]) -> list[ObjectVersion]:

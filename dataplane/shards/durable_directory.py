@@ -52,7 +52,7 @@ def remove_leftovers(path: Path, pattern: str) -> None:
     """Remove the old files in `path` that match `pattern`. They are the temporary files of killed writers."""
     oldest = time.time() - LEFTOVER_SECONDS
     for file in path.glob(pattern):
-        # Another process may do the same; one that stays does no harm.
+        # Another process may remove the file first, and one that remains is harmless.
         with contextlib.suppress(OSError):
             if file.lstat().st_mtime < oldest:
                 file.unlink()

@@ -198,7 +198,8 @@ class StoreDirectory:
                     hit("shards.unlinked")
                     change.sync()
             except FileNotFoundError:
-                # Gone, or the whole store is: that one must be asked again when it is back.
+                # Either the shard or the whole store is missing. This raises in the second case, so that the delete is
+                # retried.
                 self.space()
                 return False
             return True
@@ -207,7 +208,7 @@ class StoreDirectory:
         """Rename a temporary file to its final path and sync the directory."""
         leaf = os.path.dirname(final)
         if replacing and os.path.isdir(final) and not os.path.islink(final):
-            # A file cannot take a directory's name; what is in there goes with the spool.
+            # A file cannot be renamed over a directory. Move it to the temporary area, where it will expire.
             os.rename(final, f"{temporary}.displaced")
         self.ensure_directory(leaf)
         try:
@@ -215,7 +216,7 @@ class StoreDirectory:
         except OSError as error:
             if error.errno not in {errno.ENOENT, errno.EXDEV}:
                 raise
-            # Somebody removed the leaf since it was seen, or mounted another drive over it: make it again.
+            # The leaf was removed or another drive was mounted over it, so create it again.
             self._forget_directory(leaf)
             self.ensure_directory(leaf)
             self._rename(temporary, final)
@@ -251,7 +252,7 @@ class StoreDirectory:
         try:
             change.sync()
         except OSError:
-            # Whoever finds it next would take it for durable once a sync succeeds; one that is used stays.
+            # Remove the directory if it is empty. Otherwise a later successful sync would make it appear durable.
             with contextlib.suppress(OSError):
                 os.rmdir(directory)
             raise
@@ -359,21 +360,21 @@ class PendingFile:
         try:
             if failed != Step.NAME:
                 raise OSError(error_number, os.strerror(error_number))
-            # The bytes are durable. Something else has the name, or the directory went since it was seen.
+            # The data is durable, but the name is taken or the directory has been removed.
             self._name_it()
         except OSError as error:
             raise self._store.failure("create" if failed == Step.CREATE else "publish", self._name, error) from error
 
     def _push(self) -> None:
         if self._position - self._pushed >= WRITEBACK_BYTES:
-            # Each of many writers found room when it began; together they may need more than there is.
+            # Concurrent writers each had enough space when they began, but together they may run out.
             self._store.require_room(0)
             _start_writeback(self._descriptor, self._pushed, self._position - self._pushed)
             self._pushed = self._position
 
     def discard(self) -> None:
         self.abandon()
-        # A late writer that fails before its last step never had the name: a repair may have it by now.
+        # If this writer never reached the rename, a file with the final name may belong to a repair.
         if self._named and not self._replacing:
             _unlink_if_possible(self._final)
 

@@ -107,7 +107,7 @@ class FragmentReader:
         asked: set[int] = set()
         wanted = self._plan.wanted()
         while len(self._groups) == 1 and len(wanted) >= self._k - len(good) > 0:
-            # Behind one drive there is nobody else to ask: no task, no hedge.
+            # With a single drive or peer there is nothing to hedge with, so no task is needed.
             asked.update(wanted)
             self._judge_all(segment, await self._groups[0].read(wanted, self._extents(segment, wanted)), good)
             wanted = self._plan.wanted(good, asked)
@@ -196,7 +196,7 @@ class FragmentReader:
             metrics.SHARD_FRAMES_CORRUPT.inc()
             reason = RepairReason.CORRUPT
         else:
-            # A store that is away says nothing of its shards.
+            # An unavailable store does not imply that its shards are damaged.
             metrics.SHARD_FRAMES_FAILED.inc()
         extra = {"blob": str(self._blob.id), "shard": shard, "segment": segment, "reason": str(failure)}
         logger.warning("Shard read failed", extra=extra)

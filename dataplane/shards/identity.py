@@ -64,7 +64,7 @@ def prepare_store(path: Path) -> StoreIdentity:
     hit("stores.directories_made")
     if not (path / IDENTITY_FILE).exists():
         _write_identity(path, StoreIdentity(secrets.token_hex(_ID_BYTES)))
-    # Also where all was there: whoever made it may have been killed before this.
+    # Sync even if everything existed, because its creator may have been killed before syncing.
     sync_directory(path)
     remove_leftovers(path, f"{IDENTITY_FILE}.*")
     return read_identity(path)

@@ -139,10 +139,10 @@ class ShardReader:
                             break
             while came < len(ranges) and (cached := spans.at_once(ranges[came : came + 1])) is not None:
                 yield cached
-                del cached  # its memory, still in the CPU's caches, serves the next segment of any read
+                del cached  # Free the buffer for reuse while it is still in the CPU cache.
                 came += 1
                 if came < len(ranges):
-                    await asyncio.sleep(0)  # a client that takes everything at once never makes the reply wait
+                    await asyncio.sleep(0)  # Yield to the loop, since sending to a fast client never blocks.
             if came < len(ranges) and spans.one_drive:
                 async with aclosing(self._in_spans(spans.read, ranges[came:], spans)) as pieces:
                     async for piece in pieces:
@@ -261,7 +261,7 @@ class _BlobReading:
         try:
             return self._cipher.open(index, coded, last=self._stripes.is_last(index))
         except BrokenSeal as error:
-            # Every frame was what its writer wrote: the row's key or sizes are not the writer's.
+            # All frames were intact, so the row's key or sizes must be wrong.
             raise _does_not_open(self._blob, error) from error
 
 

@@ -175,11 +175,11 @@ class PlacedBlob:
         for task in waiting:
             late.update(group_of[task].indexes)
             if headers is None:
-                # It will lack this frame: it cannot become whole any more.
+                # The shard would lack this frame, so it can no longer be completed.
                 task.cancel()
                 await group_of[task].discard()
             else:
-                # It may still become durable by itself; until it is seen there it is owed.
+                # The write may still succeed, but the shard needs repair until that is confirmed.
                 self._leave(task)
         return failures, late
 

@@ -120,7 +120,7 @@ class BlobWriter:
         if not self._ended and self._segments:
             raise ValueError("the last segment has not been written")
         if self._placement is None:
-            # An empty blob: shards of nothing but a header, so that losing them is noticed all the same.
+            # An empty blob gets header-only shards, so that their loss is still detected.
             await self._send(0, b"", last=True)
         placement = self._placement
         assert placement is not None

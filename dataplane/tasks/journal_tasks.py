@@ -58,7 +58,7 @@ class JournalTasks:
     async def run(self, lease: HeldLease) -> None:
         """Process all events recorded before this call."""
         stretch = await self._rows.stretch()
-        # After the look at the journal: who put a configuration before an event was committed is known here.
+        # Read this after the journal, so that every configuration stored before an event was committed is seen.
         bucket_ids = await self._bucket_ids()
         if not bucket_ids:
             await self._rows.move(lease, stretch)
@@ -67,5 +67,5 @@ class JournalTasks:
             page = await self._rows.first_page(stretch)
             events = await self._rows.events(page, bucket_ids)
             if not await self._rows.move(lease, page, await self._tasks(events) if events else ()):
-                return  # the next run reads from where the place is now
+                return  # The next run continues from the current cursor.
             stretch = stretch._replace(after=page.last)

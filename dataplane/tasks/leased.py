@@ -56,7 +56,7 @@ class LeaseKeeper:
             return False
         lease = HeldLease(name, self._holder, token, self._ttl_seconds, asked_at)
         if not lease.usable(self._clock.monotonic()):
-            # Another's write held the row: so much time went by that nothing could be done under this lease.
+            # Another write locked the row for so long that too little of the lease remains.
             await self._rows.release(name, self._holder, token)
             return False
         working = asyncio.ensure_future(work(lease))
@@ -73,7 +73,7 @@ class LeaseKeeper:
             for task in (working, keeping):
                 task.cancel()
             await asyncio.gather(working, keeping, return_exceptions=True)
-            # It runs out by itself where the database does not answer.
+            # If the database is unavailable, the lease expires by itself.
             with contextlib.suppress(Exception):
                 await self._rows.release(name, self._holder, token)
         return True

@@ -134,7 +134,7 @@ class TaskWorker:
         try:
             outcome = await self._run(kind, task, hold)
         except Exception as error:
-            # The task comes back when its lease is over.
+            # The task becomes available again when its lease expires.
             say_failure(logger, "Cannot record a task's result", error, kind=kind.name, task=task.id)
             return
         metrics.TASK_RUNS.labels(kind.name, outcome).inc()
@@ -231,7 +231,7 @@ class TaskWorker:
             logger.warning("Cannot release a task", extra={"kind": kind.name, "task": task.id, "reason": reason})
 
     async def _measure(self, stop: asyncio.Event) -> None:
-        # An empty queue is 0 from the start, not a series that is missing.
+        # Report an empty queue as 0 from the start, instead of omitting the series.
         seen = {(kind.name, "pending") for kind in self._registry}
         while not stop.is_set():
             began, changed, is_empty = self._clock.monotonic(), self._changes.count, False
@@ -240,7 +240,7 @@ class TaskWorker:
             except Exception as error:
                 say_failure(logger, "Cannot count the tasks", error)
             else:
-                # What is no longer there is 0, not what it was.
+                # Reset the series that no longer have tasks to 0.
                 for kind, state in seen | counts.keys():
                     count = counts.get((kind, state))
                     metrics.TASK_QUEUE_LENGTH.labels(kind, state).set(count.count if count else 0)
@@ -248,7 +248,7 @@ class TaskWorker:
                         metrics.TASK_OLDEST_SECONDS.labels(kind).set(count.oldest_seconds if count else 0)
                 seen |= counts.keys()
                 is_empty = not counts
-            # A long queue takes long to count; every process of the region does it.
+            # Counting a long queue is slow and every process does it, so wait in proportion to the time it took.
             await pause(stop, max(MEASURE_EVERY_SECONDS, MEASURE_IDLE_FACTOR * (self._clock.monotonic() - began)))
             if is_empty:
                 await rest(stop, self._changes, changed, UNCHANGED_REST_SECONDS)

@@ -36,7 +36,7 @@ def defer_increments() -> None:
                 super().inc(amount)
             else:
                 _unwritten.append((self, amount))
-                wake = _wake  # read after the line above, as the writer sets it before it looks at the list
+                wake = _wake  # Read this after appending, because the writer sets it before it checks the list.
                 if wake is not None:
                     wake()
 

@@ -55,8 +55,8 @@ def _histogram(
     return Histogram(name, meaning, labels, buckets=buckets)
 
 
-# S3 gateway. `operation` is a row of s3gateway/routing/table.py or "none"; `code` is the HTTP status, or
-# "499" where the client left and "cut" where a reply had to be broken off.
+# S3 gateway. `operation` is a row of s3gateway/routing/table.py or "none". `code` is the HTTP status, "499" if the
+# client disconnected, or "cut" if the response was aborted.
 S3_REQUESTS = _counter("anvil_s3_requests_total", "S3 requests answered.", ("operation", "code"))
 S3_REQUEST_SECONDS = _histogram(
     "anvil_s3_request_seconds", "Duration from the request headers to the last byte of the response.", ("operation",)
@@ -165,7 +165,7 @@ LOOP_LAG_SECONDS = _gauge(
     mode="livemax",
 )
 
-# Metadata database. What `statement` says is what the statement, batch or transaction is for.
+# Metadata database. `statement` is the purpose of the statement, batch or transaction.
 DATABASE_SECONDS = _histogram(
     "anvil_database_query_seconds",
     "Duration of statements, batches and transactions in the metadata database: lookup, put, delete, list, other. "
@@ -205,7 +205,7 @@ DATABASE_CONNECTIONS_LIMIT = _gauge(
     "anvil_database_connections_limit", "Maximum number of connections to the metadata database."
 )
 
-# Membership, as the steward's agent counts it.
+# Cluster membership, as counted by the gossip agent of the background process.
 GOSSIP_CHANGES = _counter(
     "anvil_gossip_changes_total",
     "Membership changes of other nodes: joined, suspected (no answer), recovered, died, left.",
@@ -408,10 +408,10 @@ RELATION_CHANGES_HELD_SECONDS = _gauge(
 
 WATCHES = _gauge("anvil_watches_open", "Clients that watch a bucket now.")
 
-# Scrub and sweeps: what is found on the stores, by their number. `state` of a shard: good, missing, corrupt,
-# unreachable. `kind` of an orphan file: young (removed once it is old enough), held (too many at once: an operator
-# decides), foreign (older than the store is known here), misplaced (its blob names another store, where the shard is
-# not good), stuck (the drive refuses), strange (no shard by its name). `sweep`: losses, or orphans/<store>.
+# Scrub and sweep findings, by store number. `state` of a shard: good, missing, corrupt, unreachable. `kind` of an
+# orphan file: young (within the grace period), held (awaits an operator's approval), foreign (predates the store's
+# registration), misplaced (assigned to another store, whose copy is not intact), stuck (removal failed), strange (not a
+# valid shard file). `sweep`: losses, or orphans/<store>.
 SCRUB_READ_BYTES = _counter("anvil_scrub_read_bytes_total", "Bytes of shards that scrubs read.", ("store",))
 SCRUB_SHARDS = _counter("anvil_scrub_shards_total", "Shards checked by scrubs.", ("store", "state"))
 SCRUB_DAMAGED_SHARDS = _gauge(

@@ -50,7 +50,7 @@ class QuietLane:
         waiting.add_done_callback(_look_at)
         try:
             async with asyncio.timeout(timeout_seconds):
-                # A job given up stays in the queue: it counts until it is out.
+                # An abandoned job stays queued, and counts against the limit until it finishes.
                 return await asyncio.shield(waiting)
         except TimeoutError:
             raise StoreFailed(f"{self._name}: the drive did not answer in {timeout_seconds} s") from None

@@ -133,7 +133,7 @@ class LocalTransport:
             and not record.read_only
             and space.free_bytes >= needed_bytes
         ]
-        # Where all drives stall together, waiting for them is better than refusing the write.
+        # If all drives stall together, waiting for them is better than rejecting the write.
         return [record for record in working if not self._lanes[record.number].writes_hang] or working
 
     def obey(self, conditions: Mapping[int, StoreCondition]) -> None:
@@ -332,8 +332,8 @@ class _LocalWriteGroup:
             with tracing.tracer.step("write shards", drive=self._lane.name):
                 failures = await self._lane.write(lambda: self._append(frames, headers))
         except StoreFailed as failure:
-            # The job may still be running. What it publishes after this may stay, for the blob may be committed
-            # without it by then and the shard be repaired under the same name; the rest is removed when it ends.
+            # The job may still be running. Shards that it publishes must stay, because the blob may have been committed
+            # and repaired under the same names by then. The rest are removed when the job ends.
             self._discarded = True
             self._lane.later(self._abandon)
             failures = dict.fromkeys(self.indexes, failure)
@@ -359,7 +359,7 @@ class _LocalWriteGroup:
                 _, found = _each(self._pending, _append(frames))
             else:
                 found = self._publish(headers, frames, whole=whole)
-            # Those that fail are discarded and leave the group.
+            # Failed shards are discarded and removed from the group.
             for index in found:
                 self._pending.pop(index).discard()
             return failures | found

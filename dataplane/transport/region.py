@@ -146,7 +146,7 @@ class RegionTransport:
         ]
         if len({record.node_id for record in found}) > 1:
             return found
-        # Members live, though they failed just now: better a write that fails than one that is on a single node.
+        # Include live members that have just failed, because a failed write is better than one stored on a single node.
         return own + roomy
 
     def write_groups(

@@ -141,7 +141,7 @@ class Watch(Generic[E]):
         self._feed.expect(self)
         pages = self._feed.journal.changes(self.place, head.number, [self.bucket_id])
         while True:
-            async with self._feed.reading:  # not while the client takes what was found
+            async with self._feed.reading:  # Do not hold the slot while the client consumes a page.
                 page = await anext(pages, None)
             if page is None:
                 break
@@ -209,7 +209,7 @@ class Feed(Generic[E]):
 
     def join(self, bucket_id: int, prefix: str, after: ChangePlace, epoch: str) -> Watch[E]:
         """Register and return a watch for the changes that follow position `after` in `epoch`."""
-        if self.epoch not in ("", epoch):  # the database has become another one since the last look
+        if self.epoch not in ("", epoch):  # The database was replaced since the last poll.
             self.epoch, self.head = "", None
         watch = Watch(self, bucket_id, prefix, after, epoch)
         self._watches.add(watch)
@@ -289,12 +289,12 @@ class Feed(Generic[E]):
             self._expecting.clear()
             try:
                 async for last, events in self.journal.changes(self.head, until.number, list(asked)):
-                    if self.head is None:  # see `join`
+                    if self.head is None:  # `join` has reset the feed.
                         return
                     self._give(events)
                     self._send_back_latecomers(asked)
                     self.head = self.head._replace(number=last)
-            except ChangesDropped:  # after days without a database: each watch finds out what it has missed
+            except ChangesDropped:  # After a long outage, each watch must check for itself what it has missed.
                 for watch in self._watches:
                     self._fall_behind(watch)
         if self.epoch:

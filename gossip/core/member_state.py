@@ -131,7 +131,7 @@ class Beliefs:
             return pack_news(Accusation(Status.LEFT, known.id, known.incarnation, known.id))
         accuser = self._members.get(news.accuser)
         if news.status is not Status.LEFT and accuser is not None and accuser.status.gone:
-            # It hears nobody, or it would have refuted: no wonder that it takes others for dead.
+            # An accuser that has not refuted its own death is probably isolated, so its accusations are unreliable.
             return b""
         if known.is_older_than(news.incarnation, news.status):
             self._believe(Member(known.id, known.metadata, news.status, news.incarnation, now), news)

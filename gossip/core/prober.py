@@ -172,7 +172,7 @@ class Prober:
         if relay is None:
             return
         if tries > 2:
-            # Before the asker's verdict, which is two or three tries after its request.
+            # Send the nack before the requester's probe ends, two or three tries after its request.
             del self._relays[number]
             self._outbox.send(relay.asker, Nack(relay.number))
         else:

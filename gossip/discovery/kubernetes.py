@@ -71,7 +71,7 @@ class EndpointSlices:
         found: dict[str, None] = {}
         place, matched = "", False
         for _ in range(MAX_ANSWERS):
-            # One page of the list, from `place` on.
+            # Fetch the next page of the list.
             asked = {"labelSelector": self._selector, "limit": str(MAX_SLICES)} | ({"continue": place} if place else {})
             slices = await self._api.get("discovery.k8s.io/v1", "endpointslices", asked)
             matched = matched or bool(_objects(slices, "items"))
@@ -102,7 +102,7 @@ def _addresses(slices: Any) -> Iterator[str]:
             for text in addresses if isinstance(addresses, list) else ():
                 try:
                     yield str(ipaddress.ip_address(str(text)))
-                except ValueError:  # a name: of slices that were made by hand
+                except ValueError:  # Manually created slices may contain host names.
                     continue
 
 

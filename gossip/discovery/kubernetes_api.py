@@ -56,7 +56,7 @@ class KubernetesApi:
         namespace = self.namespace
         shown = f"[{host}]" if ":" in host else host
         url = f"https://{shown}:{port or 443}/apis/{group}/namespaces/{namespace}/{thing}"
-        # Read anew each time: Kubernetes replaces it long before it runs out.
+        # Read the token for every request, because Kubernetes rotates it.
         headers = {"Authorization": f"Bearer {self._read('token')}", "Accept": "application/json"}
         connector = aiohttp.TCPConnector(ssl=ssl.create_default_context(cafile=self._account / "ca.crt"))
         async with (

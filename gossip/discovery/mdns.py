@@ -91,13 +91,13 @@ class LocalNetwork:
     async def _look_up(self, zeroconf: Zeroconf, name: str, on_found: Callable[[], None]) -> None:
         try:
             about = AsyncServiceInfo(SERVICE, name)
-            # In vain where only names are told: they are read below.
+            # This fails if the node advertises only host names, which are read from the properties below.
             await about.async_request(zeroconf, LOOKUP_MILLISECONDS)
             said = about.decoded_properties
             if said.get(_CLUSTER) not in self._clusters:
                 return
             addresses = tuple(map(parse_cluster_address, (said.get(_ADDRESSES) or "").split(",")[:MAX_ADDRESSES]))
-        except (Error, ValueError) as error:  # anybody may announce anything
+        except (Error, ValueError) as error:  # Announcements are untrusted.
             logger.debug("Malformed mDNS announcement", extra={"service": name, "reason": str(error)})
             return
         if name in self._found or len(self._found) < MAX_FOUND:

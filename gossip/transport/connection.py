@@ -212,7 +212,7 @@ class Connection:
         for packet, address in self._quic.datagrams_to_send(now=self._loop.time()):
             self._packets += 1
             self._owner.send(packet, address)
-        if self._packets >= (KEY_PACKETS if self._dialled else 2 * KEY_PACKETS):  # one end does it for both
+        if self._packets >= (KEY_PACKETS if self._dialled else 2 * KEY_PACKETS):  # One end updates both keys.
             self._packets = 0
             self._quic.request_key_update()
         if self._timer is not None:
@@ -260,7 +260,7 @@ class Connection:
         stream = event.stream_id
         is_ours = stream != PROOF_STREAM and (stream % 2 == 0) == self._dialled
         if is_ours and stream not in self._asked:
-            return  # nobody waits for it any more
+            return  # The exchange was abandoned.
         if self.peer is None and stream != PROOF_STREAM:
             self.close("an exchange before authentication", Refusal.NO_PROOF)
             return
@@ -286,7 +286,7 @@ class Connection:
         except NotProved as error:
             self.close(str(error), Refusal.NO_PROOF)
             return
-        # Who dialled has waited for the handshake and for this, the other for the proof only.
+        # The client has waited for two round trips (handshake and proof), and the server for one.
         self._round_trip_seconds = (self._loop.time() - self._began) / (2 if self._dialled else 1)
         if not self._dialled:
             self._prove(_SERVER)
@@ -319,4 +319,4 @@ def _settle(future: asyncio.Future[_T], value: _T) -> None:
 def _fail(future: asyncio.Future[_T], error: Exception) -> None:
     if not future.done():
         future.set_exception(error)
-        future.exception()  # whether somebody waits or not
+        future.exception()  # Mark it as retrieved, in case nothing awaits it.

@@ -133,7 +133,7 @@ class QuicPort(asyncio.DatagramProtocol):
                 connection.drop("cancelled")
                 raise
             else:
-                self._secrets.sort(key=lambda one: one is not secret)  # what works is tried first next time
+                self._secrets.sort(key=lambda one: one is not secret)  # Try this secret first next time.
                 return connection
         raise Unreachable(f"the node there rejected this node's CLUSTER_SECRET ({why})")
 
@@ -245,7 +245,7 @@ def _configuration(*, is_client: bool, session_ticket: SessionTicket | None = No
         connection_id_length=_ID_BYTES,
         idle_timeout=IDLE_SECONDS,
         is_client=is_client,
-        max_datagram_frame_size=65_535,  # all that fit into a packet
+        max_datagram_frame_size=65_535,  # Accept any frame that fits in a packet.
         server_name=_SERVER_NAME if is_client else None,
         session_ticket=session_ticket,
     )

@@ -198,7 +198,7 @@ def _how(logged: LoggedRequest) -> str:
         (
             logged.host_id,
             signature_version,
-            DASH,  # cipher suite: TLS ends at the proxy
+            DASH,  # The cipher suite is unknown, because TLS terminates at the proxy.
             authentication,
             _word(logged.request.header(b"host")),
             DASH,  # TLS version

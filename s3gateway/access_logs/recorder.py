@@ -105,7 +105,7 @@ class AccessLogs:
         This returns early unless the bucket has a logging rule or the request is a copy.
         """
         bucket = context.bucket
-        if bucket is None:  # refused before it was looked up: by its signature, mostly
+        if bucket is None:  # The request was rejected before the bucket lookup, usually because of its signature.
             bucket = self._directory.cached_bucket(context.bucket_name) if context.bucket_name else None
         if bucket is None or (DocumentKind.LOGGING not in bucket.documents and context.copied is None):
             return
@@ -210,7 +210,7 @@ class AccessLogs:
         Raises `TargetRefusesError` or any error from storing the object.
         """
         await self._write()
-        await asyncio.sleep(2 * GATHER_SECONDS)  # by then the other workers have written theirs
+        await asyncio.sleep(2 * GATHER_SECONDS)  # Wait for the other workers to write their buffers.
         destination = rule.destination(bucket, datetime.now(UTC))
         source = Source(bucket.name, bucket.tenant_name)
         return await self.delivery.deliver(destination, even_for=source if even_empty else None)

@@ -252,7 +252,8 @@ class Flights:
             flight.held = None
         if flight.watcher is not None:
             flight.watcher.cancel()
-        flight.stream = None  # which refers to it: both would stay until garbage is collected
+        # Break the reference cycle with the stream, which would keep both alive until garbage collection.
+        flight.stream = None
 
     async def lend(self, flight: Flight, count: int) -> None:
         """Reserve memory for a request. Raises `Overloaded` if the queue is full or the wait times out."""
@@ -293,7 +294,7 @@ class Flights:
         if self._on_sweep is not None:
             self._on_sweep(len(self._flights))
         self._timer = None
-        if self._flights:  # the timer dies with the last flight and is born with the next: idle, nothing wakes
+        if self._flights:  # The timer runs only while requests are in flight, so an idle worker does not wake up.
             self._schedule(self._loop)
 
 

@@ -40,7 +40,7 @@ class Traffic:
             self.parallel = -(-rates.parallel_requests // workers)
         if rates.requests_per_second is not None:
             per_second = rates.requests_per_second
-            # Less than one request saved up would never let any in.
+            # A burst of less than one request per worker would never admit any.
             saved = max(rates.request_burst or per_second, workers)
             self.requests = TokenBucket(per_second / workers, now, burst_seconds=saved / per_second)
         if rates.upload_bytes_per_second is not None:

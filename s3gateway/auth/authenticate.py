@@ -125,7 +125,7 @@ class Authenticator:
         request.headers = {**request.headers, b"x-amz-content-sha256": payload_hash}
         if authorization is None:
             claim = parse_presigned(request, self._settings.presign_max_seconds, CALL_EXPIRES)
-            # Whatever the URL says: its parameters are not to be replaced by those of a body.
+            # Always use the body's hash, so that an unsigned body cannot override the URL's parameters.
             claim = replace(claim, payload_hash=payload_hash)
         else:
             claim = parse_authorization(request, authorization)
@@ -196,7 +196,7 @@ class Authenticator:
 
     def _check_scope(self, claim: Claim, service: str = SERVICE) -> None:
         scope = claim.scope
-        # Those who ask for another region's bucket sign for it: they are to hear where it is, or to get it from there.
+        # A request for another region's bucket is signed for that region, and must be redirected or forwarded.
         known = scope.region in self._regions or scope.region in self._settings.region_endpoints
         if (
             known
@@ -216,7 +216,7 @@ class Authenticator:
             error = _scope_error(
                 claim, f"the region '{scope.region}' is wrong; expecting '{expected}'", Region=expected
             )
-            # The reply to a HEAD has no body that could say it. SDKs read this header and sign anew.
+            # A HEAD response has no body, so SDKs read the region from this header and sign again.
             error.headers = ((b"x-amz-bucket-region", expected.encode()),)
             raise error
         if scope.service != service:

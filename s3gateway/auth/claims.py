@@ -28,7 +28,7 @@ def _parse_scope(raw: bytes) -> CredentialScope | None:
         return None
     access_key, date, region, service, terminator = parts
     if not all((access_key, date, service, terminator)):
-        return None  # SDKs that were told the region "" sign for it
+        return None  # Only the region may be empty; some SDKs sign that way.
     return CredentialScope(access_key, date, region, service, terminator, "/".join(parts[1:]))
 
 

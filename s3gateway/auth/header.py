@@ -64,7 +64,7 @@ def _wrong_algorithm(algorithm: bytes, value: bytes) -> S3Error:
             "InvalidRequest",
             "The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256.",
         )
-    # Named without what follows: `Basic` and `Bearer` are followed by secrets, and errors are logged and pasted.
+    # Report only the scheme, because `Basic` and `Bearer` are followed by secrets and errors are logged.
     return invalid_argument("Authorization", header_text(algorithm)[:32], "Unsupported Authorization Type")
 
 
@@ -85,6 +85,6 @@ def _payload_hash(request: S3Request) -> bytes:
     if declared is not None:
         return declared.strip()
     if request.headers.get(b"content-length", b"0") == b"0" and b"transfer-encoding" not in request.headers:
-        # Plain SigV4 without S3's header: without a body there is only one hash it can have signed.
+        # Plain SigV4 omits this header. A request without a body can only have signed the empty hash.
         return EMPTY_SHA256.encode()
     raise S3Error("InvalidRequest", "Missing required header for this request: x-amz-content-sha256")

@@ -30,7 +30,7 @@ def parse_header_v2(request: S3Request, authorization: bytes) -> ClaimV2:
     refuse_uncovered(request)
     own = request.header(b"x-amz-date")
     date = request.header(b"date") if own is None else own
-    # Where S3's own header has the date, the other one counts as empty; botocore signs it all the same.
+    # If x-amz-date is present, Date is signed as empty, but botocore signs its value anyway.
     texts = (date or "",) if own is None else ("", request.header(b"date") or "")
     return ClaimV2(access_key, signature, texts, _seconds(date or ""))
 

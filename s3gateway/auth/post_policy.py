@@ -35,7 +35,7 @@ class Condition:
         wanted = (self.value, self.value.replace("\\$", "$"))
         if self.exact:
             return value in wanted
-        # S3 reads a type with commas as a list, and browsers may take any member of it for the type.
+        # S3 treats a comma-separated content type as a list, and browsers may use any of its members.
         members = [member.strip() for member in value.split(",")] if self.field == "content-type" else []
         return value.startswith(wanted) and all(member.startswith(wanted) for member in members if member)
 

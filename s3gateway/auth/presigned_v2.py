@@ -110,7 +110,7 @@ def parse_presigned_v2(request: S3Request) -> ClaimV2:
     if _NUMBER.fullmatch(expires) is None:
         raise S3Error("AccessDenied", f"Invalid date (should be seconds since epoch): {expires}")
     refuse_uncovered(request)
-    # Base64 has plus signs, and clients that do not escape them send what a query takes for spaces.
+    # Some clients do not escape the plus signs in base64, which are then decoded as spaces.
     return ClaimV2(query.get("AWSAccessKeyId"), query.get("Signature").replace(" ", "+"), (expires,), int(expires))
 
 

@@ -87,7 +87,7 @@ def canonical_headers(headers: Mapping[bytes, bytes], names: tuple[bytes, ...]) 
     for name in names:
         value = headers.get(name)
         if value is None:
-            # Proxies answer `Expect` themselves and drop it; every client that signs it sends this one value.
+            # Proxies handle `Expect` and remove it. Clients that sign it always send this value.
             value = b"100-continue" if name == b"expect" else b""
         lines.append(b"%s:%s\n" % (name, b" ".join(value.split()) if b" " in value or b"\t" in value else value))
     return b"".join(lines)

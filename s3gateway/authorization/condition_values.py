@@ -146,7 +146,7 @@ class ConditionValues:
                 return None if principal is None or principal.session is None else "false"
             case "aws:principalarn":
                 return None if principal is None else principal_arn(principal)
-            case "sts:authentication":  # Ceph's: whether the credential is a temporary one
+            case "sts:authentication":  # This Ceph key is true for temporary credentials.
                 return str(principal is not None and principal.session is not None).lower()
         name, _, tag = key.partition("/")
         if name == PRINCIPAL_TAG and principal is not None:
@@ -246,7 +246,7 @@ class ConditionValues:
                 return tuple(tags)
             found = tags.get(tag)
         elif name == _COPY_SOURCE and self.operation not in _COPIES:
-            return None  # A field of a form can carry this name without copying anything.
+            return None  # A form field can have this name without causing a copy.
         else:
             found = self.request.header(name.removeprefix(PREFIX).encode())
             if name == _COPY_SOURCE and found is not None:

@@ -127,7 +127,7 @@ class Related:
             folders, keys = await self._named(bucket, prefix, name)
         except OverLimit:
             return None
-        asked = (folder for folder in folders if folder.count("/") <= MAX_FOLDERS)  # about each of their keys
+        asked = (folder for folder in folders if folder.count("/") <= MAX_FOLDERS)  # Key checks ignore deeper folders.
         return united([*map(KeyRange.below, asked), *map(KeyRange.of_key, keys)])
 
     async def _named(self, bucket: BucketRecord, prefix: str, name: str) -> tuple[set[str], set[str]]:

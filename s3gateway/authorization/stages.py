@@ -217,7 +217,7 @@ class Authorization:
         allowed: list[bool] = []
         for place, access in enumerate(accesses):
             if self.evaluates_policies and place % _DECISIONS_AT_ONCE == 0:
-                await asyncio.sleep(0)  # a long policy takes its time for each key
+                await asyncio.sleep(0)  # Evaluating a long policy for each key is slow.
             allowed.append(self.may(access))
         if not await self._learn([access for access, known in zip(accesses, allowed, strict=True) if not known]):
             return allowed
@@ -485,7 +485,7 @@ class Authorization:
         prefix = query.get("prefix") if operation.action == actions.BUCKET_LIST else ""
         if prefix:
             rights.append((actions.OBJECT_LIST, prefix))
-        # Who may list a key is told where it does not exist.
+        # A caller that may list a key may also learn that it does not exist.
         if await related.learn(bucket, [*rights, (actions.OBJECT_LIST, context.key)]):
             for action, key in rights:
                 resource = f"{bucket.name}/{key}" if key else bucket.name

@@ -116,7 +116,7 @@ class RequestBody:
         if self._content_md5:
             self._md5 = Md5Digest()
         self._choose_digests()
-        first, more = b"", bytearray()  # one buffer: a document in single bytes must not cost an object for each
+        first, more = b"", bytearray()  # One buffer avoids an object per piece if the pieces are tiny.
         async for piece in self.pieces():
             if self._received > limit_bytes:
                 raise S3Error("MaxMessageLengthExceeded", fields={"MaxMessageLengthBytes": str(limit_bytes)})

@@ -127,7 +127,7 @@ class TarReader:
         if size < 0:
             raise self._fault(f"{name!r} has a negative size")
         if info.type == tarfile.DIRTYPE or info.type in _NOT_STORED:
-            size = 0  # archivers write that of a link's target, and no data
+            size = 0  # Archivers record the size of a link's target but write no data.
         self._left, self._padding = size, -size % _BLOCK
         return TarEntry(name, size, info.type == tarfile.DIRTYPE, special, records)
 
@@ -186,7 +186,7 @@ class TarReader:
         return bytes(taken)
 
     async def _pull(self, *, may_end: bool = False) -> memoryview:
-        self.failed = True  # whatever the source raises
+        self.failed = True  # This stays set if the source raises.
         piece = await self._source.read()
         self.failed = not piece and not may_end
         if self.failed:
@@ -204,7 +204,7 @@ def _usual_header(block: bytes) -> _Header | None:
     if found is None:
         return None
     name, size, checksum, kind, prefix = found.groups()
-    # Adler-32 has the sum of the bytes in its lower half, exactly for so few; the checksum itself counts as blanks.
+    # For so few bytes, the low half of Adler-32 gives their exact sum. The checksum field counts as spaces.
     total = (zlib.adler32(block[:_HALF]) & 0xFFFF) + (zlib.adler32(block[_HALF:]) & 0xFFFF) - 2
     if total - sum(block[148:156]) + 8 * ord(" ") != int(checksum, 8):
         return None

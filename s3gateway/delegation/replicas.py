@@ -65,7 +65,7 @@ async def put_replica(
     attributes, omitted = await _attributes(call, source, source.owner or source_bucket.tenant_name)
     attributes = replace(attributes, storage_class=storage_class or source.storage_class)
     _require_lockable(call, _retention(attributes), hold=bool(attributes.legal_hold))
-    # `inert_metadata` has judged a link, so the author needs no right to read its target here.
+    # `inert_metadata` has already checked any link, so the author needs no read permission on its target.
     unlinked = {name: value for name, value in source.user_metadata.items() if name != LINK}
     attributes = await admit_object(
         call, {}, replace(attributes, user_metadata=unlinked), size=source.size, source=source

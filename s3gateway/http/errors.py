@@ -57,7 +57,7 @@ _TABLE: dict[str, ErrorKind] = {
         400, "You did not provide the number of bytes specified by the Content-Length HTTP header"
     ),
     "IncorrectNumberOfFilesInPostRequest": ErrorKind(400, "POST requires exactly one file upload per request."),
-    "InsufficientStorage": ErrorKind(507, "The store has no free space for this request."),  # ours: AWS never fills up
+    "InsufficientStorage": ErrorKind(507, "The store has no free space for this request."),  # Anvil only
     "InternalError": ErrorKind(500, "We encountered an internal error. Please try again."),
     "InvalidAccessKeyId": ErrorKind(403, "The AWS Access Key Id you provided does not exist in our records."),
     "InvalidArgument": ErrorKind(400, "Invalid Argument"),
@@ -91,7 +91,7 @@ _TABLE: dict[str, ErrorKind] = {
         400, "The website redirect location must have a prefix of 'http://' or 'https://' or '/'."
     ),
     "InvalidRequest": ErrorKind(400, "Invalid Request"),
-    "InvalidRetentionPeriod": ErrorKind(  # as Ceph and its suite have it; AWS says InvalidArgument
+    "InvalidRetentionPeriod": ErrorKind(  # This is Ceph's code; AWS returns InvalidArgument.
         400, "Default retention period must be a positive integer value."
     ),
     "InvalidStorageClass": ErrorKind(400, "The storage class you specified is not valid"),
@@ -157,7 +157,7 @@ _TABLE: dict[str, ErrorKind] = {
         "future requests to this endpoint.",
     ),
     "PreconditionFailed": ErrorKind(412, "At least one of the pre-conditions you specified did not hold"),
-    "QuotaExceeded": ErrorKind(403, "The quota set by the administrator is exceeded."),  # ours, as Ceph has it
+    "QuotaExceeded": ErrorKind(403, "The quota set by the administrator is exceeded."),  # Anvil and Ceph only
     "ReplicationConfigurationNotFoundError": ErrorKind(404, "The replication configuration was not found"),
     "RequestHeaderSectionTooLarge": ErrorKind(400, "Your request header section exceeds the maximum allowed size."),
     "RequestTimeTooSkewed": ErrorKind(
@@ -182,7 +182,7 @@ _TABLE: dict[str, ErrorKind] = {
     "TooManyConfigurations": ErrorKind(
         400, "You are attempting to create a new configuration but have already reached the 1,000-configuration limit."
     ),
-    "UnauthorizedReservedNamespace": ErrorKind(  # ours
+    "UnauthorizedReservedNamespace": ErrorKind(  # Anvil only
         403, "Keys that begin with _anvil/ are reserved for the store itself."
     ),
     "UnexpectedContent": ErrorKind(400, "This request contains unsupported content."),

@@ -93,7 +93,7 @@ def check_read(conditions: ReadConditions, *, etag: str, last_modified: datetime
             raise NotModified(etag, last_modified.timestamp())
         return
     since = conditions.if_modified_since
-    # A date in the future is no condition (RFC 9110 13.1.3): else a client with a fast clock never sees a change.
+    # A future date is ignored (RFC 9110 13.1.3). Otherwise, a client with a fast clock would miss changes.
     if since is not None and since <= now and changed_at <= since:
         raise NotModified(etag, last_modified.timestamp())
 

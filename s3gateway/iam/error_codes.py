@@ -55,5 +55,5 @@ def refusal(error: errors.DomainError | S3Error, service: str) -> Refusal:
     code, status = next(_KINDS[kind] for kind in type(error).__mro__ if kind in _KINDS)
     if service == "sts":
         code, status = _OF_STS.get(code, (code, status))
-    # What is away inside is for the log.
+    # The unavailable component is named only in the log.
     return Refusal(code, status, "Try again later." if code == "ServiceUnavailable" else str(error))

@@ -27,7 +27,7 @@ async def put_bucket_encryption(call: Call) -> Response:
     default = parse_default_encryption(await call.xml_body())
     if default.algorithm == "AES256" and not call.settings.encrypts_at_rest:
         raise not_implemented("Server-side encryption (this node runs with ENCRYPT_AT_REST=false)")
-    # Also what is in force anyway: from then on objects may be copied onto themselves to come under it.
+    # Store the setting even if it equals the default, because it allows objects to be copied onto themselves.
     await call.store_document(DocumentKind.ENCRYPTION, default_encryption_document(default))
     return Response(200)
 

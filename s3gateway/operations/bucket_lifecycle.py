@@ -72,7 +72,7 @@ async def _rules(call: Call) -> Sequence[Rule]:
         text = await call.directory.document(bucket, kind)
         return () if text is None else read_configuration(text).rules
     except (DomainError, UnreadableRulesError):
-        # What was asked for is done, and stays done without the notice.
+        # The operation has already succeeded, so omit the informational header instead of failing.
         return ()
 
 

@@ -66,7 +66,7 @@ async def post_bucket_logging(call: Call) -> Response:
 async def deliver_before_deletion(call: Call) -> None:
     """Deliver a bucket's pending log lines before it is deleted with its rule. This must not block the deletion."""
     rule = None if call.services.access_logs is None else await rule_of(call.directory, call.bucket)
-    if rule is not None and rule.target_bucket != call.bucket.name:  # its own log would keep it from being empty
+    if rule is not None and rule.target_bucket != call.bucket.name:  # Logs would make the bucket non-empty.
         await _flushed(call, rule, even_empty=False)
 
 
@@ -80,7 +80,7 @@ async def _flushed(call: Call, rule: LoggingRule, *, even_empty: bool) -> str | 
     try:
         return await _logs(call).flush(call.bucket, rule, even_empty=even_empty)
     except TargetRefusesError:
-        return None  # it is thrown away; what was asked for is done all the same
+        return None  # The lines are discarded, and the request still succeeds.
 
 
 def _logs(call: Call) -> AccessLogs:

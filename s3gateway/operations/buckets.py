@@ -74,7 +74,7 @@ async def usable_buckets(call: Call, buckets: list[BucketRecord]) -> list[Bucket
         shown += [
             each for each in buckets[start : start + _DECISIONS_AT_ONCE] if call.authorization.may_use_bucket(each)
         ]
-        await asyncio.sleep(0)  # other requests go on meanwhile
+        await asyncio.sleep(0)  # Let other requests run.
     return shown
 
 
@@ -148,7 +148,7 @@ def _check_region(call: Call, constraint: str, document: bytes) -> None:
             f"The {wanted} location constraint is incompatible for the region specific endpoint this request was sent "
             f"to ({region}).",
         )
-        # A body in chunks has been taken out of them, and would not match its signature any more.
+        # A chunked body cannot be forwarded, because its decoded form no longer matches the signature.
         raise refusal if call.context.payload.kind.chunked else ElsewhereError(wanted, refusal, document)
     raise S3Error(
         "InvalidLocationConstraint",

@@ -142,7 +142,7 @@ async def read_source(
             "InvalidRequest",
             "The source of a copy request may not specifically refer to a delete marker by version id.",
         ) from None
-    # Its tags may have changed meanwhile, and only now is it known whose it is.
+    # Check again, because the tags may have changed and the owner is only known now.
     if awaits_acl or version.tags != tags or version.owner != bucket.tenant_name:
         access = replace(access, known=Known(version_text, existing_tags=version.tags))
         if not await call.authorization.may_use(access, version):

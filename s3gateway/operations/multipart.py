@@ -67,7 +67,7 @@ async def create_multipart_upload(call: Call) -> Response:
     if asked is not None:
         algorithm, kind = asked
     elif is_customers(attributes.seal):
-        # It could only be combined with the client's key: those that know of no checksums do not send it to complete.
+        # Combining part checksums needs the SSE-C key, which clients without checksum support omit on completion.
         algorithm = kind = None
     upload = await call.objects.create_upload(call.bucket, call.key, attributes, algorithm, kind)
     reply: Headers = encryption_headers(attributes.seal, encrypts=call.settings.encrypts_at_rest, written=True)
@@ -140,7 +140,8 @@ async def complete_multipart_upload(call: Call) -> Response:
     try:
         upload = await call.objects.upload(call.bucket, call.key, upload_id)
     except NoSuchUpload:
-        # Perhaps completed already: the engine answers a repetition with the same result, or NoSuchUpload.
+        # The upload may already be complete. The engine then returns the same result, and otherwise raises
+        # NoSuchUpload.
         upload = None
     seal = None
     if upload is not None:
@@ -251,7 +252,7 @@ def _checked_parts(upload: UploadRecord, parts: tuple[CompletedPart, ...]) -> tu
         if part.checksum is None or part.checksum.algorithm is wanted:
             checked.append(part)
         elif wanted is DEFAULT_ALGORITHM:
-            # Verified when the part came; what is kept is the CRC64NVME beside it.
+            # This checksum was verified on upload. Only the part's CRC64NVME is stored.
             checked.append(CompletedPart(part.number, part.etag))
         else:
             raise S3Error(

@@ -80,7 +80,7 @@ async def plan_copy(call: Call) -> PlannedCopy:
         or algorithm
         or _changes(headers)
         or asks_for_seal(headers, call.bucket)
-        or source.version.seal is not None  # which the copy will not have
+        or source.version.seal is not None  # The copy removes the seal.
         or becomes_encrypted
     ):
         raise S3Error(
@@ -93,7 +93,7 @@ async def plan_copy(call: Call) -> PlannedCopy:
     attributes = _attributes(asked, source, replace_metadata=replace_metadata, replace_tags=replace_tags)
     attributes = await admit_object(call, headers, attributes, size=source.version.size, source=source.version)
     if algorithm is not None or becomes_encrypted or (attributes.seal is None) != (source.version.seal is None):
-        # All of it may have to be read: for a new checksum, or to be encrypted anew.
+        # The whole source may have to be read to compute a new checksum or to re-encrypt it.
         await call.hold(memory_of_copy(source.version.size, call.settings))
     return PlannedCopy(source, attributes, algorithm)
 

@@ -37,7 +37,7 @@ async def delete_object(call: Call) -> Response:
         conditions = await replica_of(call, conditions)
     item = DeleteItem(call.key, call.version_id, conditions, bypass_governance=bypasses_governance(call, call.key))
     (outcome,) = await call.objects.delete(call.bucket, [item])
-    if isinstance(outcome, NoSuchVersion):  # which is what S3 calls it in the answer to DeleteObjects
+    if isinstance(outcome, NoSuchVersion):  # S3 uses this code only in DeleteObjects.
         raise invalid_argument("versionId", outcome.version_id, "Invalid version id specified")
     if isinstance(outcome, DomainError):
         raise outcome

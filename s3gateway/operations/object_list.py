@@ -60,7 +60,7 @@ def _listing_request(call: Call) -> ListingRequest:
 
 async def _page(call: Call, request: ListingRequest, after: str) -> ObjectPage:
     if request.limit == 0:
-        # S3 says of an empty page that it is the whole: a client that asked for nothing must not loop.
+        # S3 reports this page as not truncated, so that a client with max-keys=0 does not loop.
         return ObjectPage((), (), None)
     return await visible_page(
         call, prefix=request.prefix, delimiter=request.delimiter, after=after, limit=request.limit

@@ -74,7 +74,7 @@ async def get_object_lock_configuration(call: Call) -> Response:
 async def put_object_lock_configuration(call: Call) -> Response:
     """Permanently enable Object Lock on a versioned bucket and replace its default retention."""
     default = parse_lock_configuration(await call.xml_body())
-    # The region first: it alone knows the versioning, and from then on refuses to suspend it.
+    # Update the region first. Only it knows the versioning state, and it then refuses to suspend versioning.
     await call.objects.set_object_lock(call.bucket, default)
     if not call.bucket.object_lock:
         await call.directory.enable_object_lock(call.bucket, actor=call.actor)

@@ -102,7 +102,7 @@ async def _answer(call: Call, *, with_body: bool) -> Response:
         return Response(status, headers)
     await call.hold(memory_of_reply(version.size, stop - start, call.settings))
     pieces = call.objects.read(version, start, stop)
-    # What cannot be read at all is refused here, while a status can still say so.
+    # Read the first piece now, so that an unreadable object still gets an error status.
     return Response(status, headers, Begun(await anext(pieces), pieces), stop - start)
 
 
@@ -110,7 +110,7 @@ async def _find(call: Call, *, with_body: bool, part_number: str | None) -> Obje
     """Look up and authorize the version to read, following a link. Its content is loaded only if needed."""
     headers = call.request.headers
     reads = with_body or _asks_for_checksum(call.request)
-    # A hidden checksum may have to be made of those of the parts.
+    # An encrypted checksum may have to be computed from the part checksums.
     needs_content = with_body or part_number is not None or (reads and CUSTOMER_ALGORITHM in headers)
     wanted = _wanted(headers, part_number) if with_body or part_number is not None else None
     version = await call.find_object(with_content=needs_content, wanted=wanted)

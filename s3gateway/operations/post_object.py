@@ -114,7 +114,7 @@ def _headers(fields: Mapping[str, str]) -> dict[bytes, bytes]:
     for name, value in fields.items():
         if name in AUTHENTICATION_FIELDS or not (name == "acl" or name in _HEADER_FIELDS or name.startswith("x-amz-")):
             continue
-        said = value.strip()  # no header keeps the blanks at its ends
+        said = value.strip()  # Header values have no surrounding whitespace.
         if _CONTROL.search(name + said):
             raise invalid_argument(name, said, "A field that becomes a header cannot hold control characters.")
         headers[b"x-amz-acl" if name == "acl" else name.encode()] = said.encode()

@@ -80,7 +80,7 @@ async def _import_guards(call: Call, value: str, conditions: WriteConditions) ->
         raise invalid_argument(IMPORT_OF, value, "It allows no conditions and no versionId beside it.")
     _require_past(imported.created)
     if imported.skips_default_retention:
-        # Whoever has this permission could remove the default, write, and restore it.
+        # A caller with this permission could remove the default retention, write, and restore it.
         await call.authorization.require(Access(BUCKET_WRITE, ("s3:PutBucketObjectLockConfiguration",), call.bucket))
     if imported.replaces and (await call.objects.bucket_state(call.bucket)).versioning is Versioning.ENABLED:
         # No ordinary write destroys a version in such a bucket.

@@ -52,7 +52,7 @@ async def new_attributes(call: Call, headers: Mapping[bytes, bytes]) -> ObjectAt
 
 async def _owned(call: Call, headers: Mapping[bytes, bytes], attributes: ObjectAttributes) -> ObjectAttributes:
     bucket, principal = call.bucket, call.context.principal
-    # What nobody in particular writes would be nobody's to delete or open: it is the bucket owner's.
+    # Anonymous uploads belong to the bucket owner. Otherwise, no one could read or delete them.
     writer = bucket.tenant_name if principal is None else principal.tenant_name
     acl = await acl_of_headers(
         call.directory, headers, owner=writer, bucket_owner=bucket.tenant_name, names=CANNED_OF_OBJECTS
@@ -151,7 +151,7 @@ async def _resolved(directory: Directory, granted: Sequence[AskedGrant], known: 
     """Resolve the grantees to tenants and groups. `known` holds tenant names that need no lookup."""
     found = {name: name for name in known}
     wanted = {value for kind, value, _ in granted if kind is not GranteeKind.URI} - found.keys()
-    wanted = {value for value in wanted if value.isascii() and value.isprintable()}  # as all names and addresses are
+    wanted = {value for value in wanted if value.isascii() and value.isprintable()}  # Others cannot be valid.
     if wanted:
         found |= await directory.find_tenants(wanted)
     return tuple(AclGrant(_grantee(kind, value, found), permission) for kind, value, permission in granted)

@@ -94,7 +94,7 @@ def storage_class(headers: Mapping[bytes, bytes]) -> str:
     if raw is None:
         return "STANDARD"
     value = header_text(raw)
-    # Those that live elsewhere (OUTPOSTS, SNOW, EXPRESS_ONEZONE ...) are refused.
+    # Classes that imply another location, such as OUTPOSTS, SNOW and EXPRESS_ONEZONE, are rejected.
     if value not in STORAGE_CLASSES:
         raise S3Error("InvalidStorageClass", fields={"StorageClassRequested": value})
     return value
@@ -108,7 +108,7 @@ def _object_lock(
     if not names:
         return None, None
     for name in names:
-        if name not in _LOCK_HEADERS:  # event holds, and whatever comes next
+        if name not in _LOCK_HEADERS:  # This covers event holds and any future lock headers.
             raise not_implemented(header_text(name))
     if not bucket.object_lock:
         raise no_object_lock()

@@ -61,7 +61,7 @@ class Relay:
         self._unreached = Cooldowns()
         self._session = create_session(
             aiohttp.TCPConnector(limit=CONNECTIONS, resolver=self._names),
-            connect_seconds=CONNECT_SECONDS,  # the flight has its own bounds
+            connect_seconds=CONNECT_SECONDS,  # The request has its own timeouts.
             read_bufsize=PIECE_BYTES,
             max_headers=MAX_HEADERS,
         )
@@ -105,7 +105,7 @@ class Relay:
             except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
                 self._unreached.fail(endpoint, asyncio.get_running_loop().time())
                 logger.warning("Node of another region unreachable", extra={"region": region, "why": str(error)})
-                continue  # nothing of the body was taken
+                continue  # None of the body has been consumed.
             except (aiohttp.ClientError, UnicodeEncodeError, ValueError) as error:
                 logger.warning("Forwarding to another region failed", extra={"region": region, "why": str(error)})
                 break
@@ -131,7 +131,7 @@ def _reply(request: S3Request, answer: aiohttp.ClientResponse) -> Response:
     headers: Headers = [
         (name, value)
         for name, value in ((name.lower(), value) for name, value in answer.raw_headers)
-        if name not in _NOT_ANSWERED and not name.startswith(b"access-control-")  # this node adds those itself
+        if name not in _NOT_ANSWERED and not name.startswith(b"access-control-")  # This node adds its own.
     ]
     length = answer.headers.get("Content-Length")
     if answer.status in (204, 304):

@@ -71,7 +71,7 @@ def parse_copy_source(value: str) -> tuple[str, str, str | None]:
         version_id = decode(version.encode())
         if "\x00" in version_id:
             raise _copy_source_fault(value)
-    # Decoded as a whole: clients encode the slash after the bucket too.
+    # Decode before splitting, because clients also encode the slash after the bucket.
     bucket, slash, key = decode(path.encode()).removeprefix("/").partition("/")
     if not slash or not bucket or not key:
         raise _copy_source_fault(value)
@@ -90,7 +90,7 @@ class Addressing:
     """Parses request addresses for a set of base domains, which must be lowercase and have no port."""
 
     def __init__(self, domains: tuple[str, ...]) -> None:
-        # The longest first: `s3.example.com` before `example.com`.
+        # Try the longest suffix first, so `s3.example.com` precedes `example.com`.
         self._suffixes = tuple(sorted((f".{domain}" for domain in domains), key=len, reverse=True))
         self._domains = frozenset(domains)
         self._bucket_of_host: Memo[bytes, str] = Memo(self._bucket_from_host)
@@ -134,7 +134,7 @@ class Addressing:
             return ""
         for suffix in self._suffixes:
             if host.endswith(suffix):
-                # An empty name is a client's mistake; taken for no bucket, its key would be taken for one.
+                # Reject an empty name. Otherwise, the start of the key would be treated as the bucket.
                 return host.removesuffix(suffix) or check_bucket_name("")
         return ""
 

@@ -129,7 +129,7 @@ _OBJECTS = (
         support=_SERVED,
         body=_XML,
     ),
-    # Anvil's own.
+    # Anvil extensions
     _object(
         "CreatePersonalDb",
         "PUT",
@@ -184,9 +184,9 @@ _LISTINGS = (
     _bucket("ListObjects", "GET", BUCKET_LIST, module="object_list", support=_SERVED),
     _bucket("ListObjectsV2", "GET", BUCKET_LIST, module="object_list", support=_SERVED, equals=(("list-type", "2"),)),
     _bucket("ListObjectVersions", "GET", BUCKET_LIST, "versions", module="object_list", support=_SERVED),
-    # MinIO's.
+    # MinIO extension
     _bucket("ListenNotification", "GET", BUCKET_LIST, module="extensions.watch", support=_SERVED, required=("events",)),
-    # Anvil's own.
+    # Anvil extensions
     _bucket(
         "SearchObjects", "POST", BUCKET_LIST, "search", module="extensions.search", support=_SERVED, body=BodyKind.JSON
     ),
@@ -214,7 +214,7 @@ _LISTINGS = (
         body=_XML,
         per_key=True,
     ),
-    # The browser's form upload. Not an operation of botocore's, but one of S3's.
+    # The browser form upload is part of S3, but not of botocore's model.
     _bucket(
         "PostObject", "POST", OBJECT_WRITE, module="post_object", support=_SERVED, body=_STREAM, signed_in_body=True
     ),
@@ -313,7 +313,7 @@ _CONFIGURATION = (
     _bucket("DeleteBucketLifecycle", "DELETE", BUCKET_WRITE, "lifecycle", module="bucket_lifecycle", support=_SERVED),
     _bucket("GetBucketLogging", "GET", BUCKET_READ, "logging", module="bucket_logging", support=_SERVED),
     _bucket("PutBucketLogging", "PUT", BUCKET_WRITE, "logging", module="bucket_logging", support=_SERVED, body=_XML),
-    # Not an operation of botocore's: Ceph has added it.
+    # Ceph extension
     _bucket("PostBucketLogging", "POST", BUCKET_WRITE, "logging", module="bucket_logging", support=_SERVED),
     _bucket(
         "GetBucketNotificationConfiguration",
@@ -426,7 +426,7 @@ _CONFIGURATION = (
 )
 
 
-# S3 Control's: newer versions of Terraform's provider read and write the tags of buckets with them.
+# Newer versions of the Terraform provider use these S3 Control operations for bucket tags.
 _CONTROL = tuple(
     _bucket(name, method, action, module="resource_tags", support=_SERVED, body=body, of_control=True)
     for name, method, action, body in (

@@ -57,7 +57,7 @@ class Link:
 
     def task(self) -> Task:
         (length,) = LENGTH.unpack(self._receive(LENGTH.size))
-        # The gateway that started this process is the only one who can write here.
+        # Only the gateway that started this process can write to the socket.
         task: Task = pickle.loads(self._receive(length))  # noqa: S301
         self._size = task.size
         return task

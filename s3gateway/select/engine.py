@@ -94,7 +94,7 @@ class Query:
 
     def __init__(self, link: Link, task: Task) -> None:
         self._selection = task.selection
-        # Should the engine not keep to its own bound.
+        # This is a backstop in case DuckDB exceeds its own memory limit.
         keep_within(memory_bytes=task.memory_bytes + _BESIDE_ENGINE_BYTES, cpu_seconds=task.cpu_seconds)
         statement = parse_statement(task.selection.expression)
         self._feed = Feed(link, task.selection, task.size)

@@ -28,12 +28,12 @@ def _serve(connection: socket.socket) -> NoReturn:
         engine.run(link)
         status = 0
     except ConnectionError:
-        pass  # the gateway has given it up
+        pass  # The gateway canceled the query.
     except Exception:
         traceback.print_exc()
         link.tell(FrameKind.REFUSED, b"InternalError\0")
     finally:
-        os._exit(status)  # without waiting for threads that still read
+        os._exit(status)  # Do not wait for reader threads.
 
 
 def _watch(connection: socket.socket, link: Link) -> None:

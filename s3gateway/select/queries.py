@@ -77,7 +77,7 @@ class Queries:
                     if kind in (FrameKind.DONE, FrameKind.REFUSED):
                         return
             finally:
-                writer.transport.abort()  # what was not taken is not waited for
+                writer.transport.abort()  # Discard any unsent data.
         finally:
             self._places.give(taken)
 

@@ -52,7 +52,7 @@ class JsonRows:
                 value = row[0] or "{}"
                 texts.append(value if value.startswith("{") else f'{{"_1":{value}}}')
             else:
-                # What a record does not have is left out, as S3 does; a null of its own is none of that.
+                # As in S3, missing fields are omitted, but an explicit JSON null is kept.
                 members = (
                     f"{name}:{value if raw else _json(value)}"
                     for (name, raw), value in zip(self._columns, row, strict=True)

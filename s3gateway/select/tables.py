@@ -227,7 +227,7 @@ class JsonTable:
     def _shape_of_all(self) -> Any:
         if self._shape is None:
             self.begin()
-            # The engine's own aggregate of shapes keeps every record until the end.
+            # DuckDB's own structure aggregate would hold every record in memory.
             found = self._engine.execute(f"SELECT DISTINCT json_structure(r) FROM ({self._rows})").fetchall()
             if self._feed.failure is not None:
                 raise self._feed.failure
@@ -263,7 +263,7 @@ def _look_up(shape: Any, path: tuple[PathStep, ...], *, quoted: bool) -> tuple[t
             if step not in shape and not quoted:
                 name = next((each for each in shape if each.lower() == step.lower()), step)
             shape = shape.get(name)
-        elif shape != "JSON":  # of many shapes: anything may be there
+        elif shape != "JSON":  # A value of mixed type may contain any path.
             return (), None
         found.append(name)
     return tuple(found), shape

@@ -84,5 +84,5 @@ def formatted(time: str, pattern: str) -> str:
         return f"strftime({time}, '{terms[0]}')"
     plain = [f"strftime(t, '{term}')" if term else "''" for term in terms[::2]]
     joined = " || ".join(term for pair in zip_longest(plain, terms[1::2]) for term in pair if term)
-    # The time stands there once: in expressions that are nested each copy would double all that is in it.
+    # Include the time expression only once, or nested calls would grow exponentially.
     return f"list_transform([{time}], lambda t: {joined})[1]"

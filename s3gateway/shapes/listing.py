@@ -21,7 +21,7 @@ Encode = Callable[[str], str]
 _XML_TEXT = re.compile("[\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]*")
 """Matches text that XML 1.0 can represent."""
 
-# `sole_owner` of these documents: whose all objects are, or "" where each has an owner of its own.
+# In these documents, `sole_owner` is the owner of all objects, or "" if each object has its own.
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,7 +140,7 @@ def _version(request: ListingRequest, item: ListedVersion, bucket_owner: str, so
         f"<IsLatest>{'true' if item.is_current else 'false'}</IsLatest>"
         f"<LastModified>{written_date(item.last_modified)}</LastModified>"
     )
-    if item.delete_marker:  # of which no writer is kept
+    if item.delete_marker:  # Delete markers do not record their writer.
         return f"<DeleteMarker>{head}{_owner(bucket_owner)}</DeleteMarker>"
     return (
         f"<Version>{head}<ETag>&quot;{item.etag}&quot;</ETag>{_checksum(item.checksum)}<Size>{item.size}</Size>"

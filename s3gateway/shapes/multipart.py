@@ -54,7 +54,7 @@ def _completed_part(element: Element) -> CompletedPart:
     number = int(number_text)
     if not 1 <= number <= MAX_PART_NUMBER:
         raise invalid_argument("PartNumber", number_text, "PartNumber must be >= 1 and <= 10000")
-    # Proxies that compress make ETags weak, and clients send back what they got.
+    # Compressing proxies make ETags weak, and clients return them unchanged.
     return CompletedPart(number, etag.removeprefix("W/").strip('"'), _part_checksum(element))
 
 
@@ -63,7 +63,7 @@ def _part_checksum(element: Element) -> Checksum | None:
     for child in element.children:
         algorithm = _CHECKSUM_ELEMENTS.get(child.name)
         value = child.text.strip()
-        if algorithm is None or not value:  # Go's XML writes what is not set as an empty element
+        if algorithm is None or not value:  # Go encodes unset fields as empty elements.
             continue
         if found is not None or not is_checksum_value(algorithm, value):
             raise invalid_argument(child.name, value, "Checksum part is invalid")

@@ -39,7 +39,7 @@ def refusal(error: errors.DomainError | S3Error) -> Refusal:
     name, status = next(_KINDS[kind] for kind in type(error).__mro__ if kind in _KINDS)
     if isinstance(error, errors.InvalidArgument):
         document["fieldList"] = [{"path": error.name, "message": error.reason}]
-    if isinstance(error, errors.MetadataUnavailable):  # what is away inside is for the log
+    if isinstance(error, errors.MetadataUnavailable):  # The details appear only in the log.
         document["message"] = "Try again later."
     return Refusal(name, status, _written(document))
 

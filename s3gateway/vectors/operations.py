@@ -290,7 +290,7 @@ def _vector(vector: Vector) -> Result:
     return found
 
 
-# Tags, of buckets and indexes
+# Bucket and index tags
 
 
 async def list_tags_for_resource(call: VectorCall) -> Result:

@@ -31,7 +31,7 @@ async def nearest_page(
     fingerprint = hashlib.sha256(query.encode()).hexdigest()[:16]
     returned, after = _read_token(token, fingerprint, question.count) if token else (0, None)
     size = LARGE_METADATA_PAGE_SIZE if question.metadata and index.hidden_keys else PAGE_SIZE
-    # One vector more than the page shows whether another page follows.
+    # Fetch one extra vector to detect whether another page follows.
     found = await store.nearest(
         index, replace(question, after=after, page_size=min(size + 1, question.count - returned))
     )

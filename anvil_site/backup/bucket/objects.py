@@ -154,7 +154,7 @@ def blobs_of(connection: Connection, keys: Sequence[str]) -> tuple[dict[UUID, in
         WHERE id = ANY (%s) AND NOT EXISTS (SELECT FROM {BLOB} o WHERE o.id = b.id AND o.refs > 0)
         """
     missing = [read_blob(row) for row in connection.execute(query, [list(needed)])]
-    connection.rollback()  # no transaction stays open while content is written
+    connection.rollback()  # Do not leave a transaction open while content is written.
     return needed, missing
 
 

@@ -171,7 +171,7 @@ def _bring_back(
         announce(Changed.BUCKET, name)
         regional.execute(f"DELETE FROM {BUCKET_STATE} WHERE bucket_id = %s", [number])
         _insert(regional, BUCKET_STATE, {**saved.state, "bucket_id": number, "deleted": False})
-        regional.commit()  # First, so that whoever sees the bucket finds its state.
+        regional.commit()  # Commit this first, so that the bucket is never visible without its state.
     return Bucket.objects.select_related("tenant").get(pk=number)
 
 

@@ -178,7 +178,7 @@ def _below(folder: Path, prefix: str) -> Iterator[Entry]:
                 continue
             try:
                 status = (folder / name).stat()
-            except FileNotFoundError:  # a backup that runs has given it its name, or removed it
+            except FileNotFoundError:  # A running backup has renamed or removed the file.
                 continue
             if not name.startswith(_UNFINISHED):
                 yield Entry(prefix + name, status.st_size, status.st_mtime)

@@ -41,7 +41,7 @@ class PackedFile:
 
     def write(self, data: bytes | memoryview) -> None:
         self._waiting += self._compressor.compress(data)
-        while len(self._waiting) > SEGMENT_BYTES:  # never the last one: that is marked
+        while len(self._waiting) > SEGMENT_BYTES:  # Hold back the last segment, which must be marked as final.
             self._put(bytes(self._waiting[:SEGMENT_BYTES]), last=False)
             del self._waiting[:SEGMENT_BYTES]
 

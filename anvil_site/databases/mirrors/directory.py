@@ -49,7 +49,7 @@ class BaseBackup:
         """Verify the file's checksum. Raise `MirrorDamaged` on a mismatch, or OSError if it cannot be read."""
         digest = xxhash.xxh3_128()
         with self.path.open("rb") as file:
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # check the drive, not the page cache
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # Read from the drive, not the page cache.
             for chunk in _chunks(file.read):
                 digest.update(chunk)
         if digest.hexdigest() != self.checksum:

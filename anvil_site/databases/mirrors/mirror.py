@@ -131,13 +131,13 @@ class Mirror:
         if (slot := progress.slots.get(self.files.id)) is None:
             try:
                 self._primary.create_slot(self.files.id)
-            except psycopg.Error as error:  # the mirror stalls, and commits must not keep waiting for it
+            except psycopg.Error as error:  # The mirror will stall, and commits must not keep waiting for it.
                 self.fault = " ".join(str(error).split())
         else:
             self._slot = slot
         self._measure(progress, elapsed_seconds)
         self._keep_receiving()
-        # These faults may be those of a failing primary, and then this mirror is needed. A stall later it is clear.
+        # A failing primary can cause these faults too, and then the mirror is needed. Wait for a stall to be sure.
         if self.is_stalled and self._slot.is_lost:
             raise MirrorLost("it fell too far behind")
         if self.is_stalled and any(text in self.fault for text in _STREAM_IS_BROKEN):
@@ -163,7 +163,7 @@ class Mirror:
     def begin_awaiting(self, *, is_first: bool) -> None:
         """Record that the server has been configured to make commits wait for this mirror."""
         self.is_awaited = True
-        # The checkpointer tells sessions that there is anything to wait for. It has done so after its next checkpoint.
+        # Sessions learn of synchronous standbys from the checkpointer, at the latest by its next checkpoint.
         self._start_job(self._primary.checkpoint if is_first else lambda: None)
 
     def kill_receiver(self) -> None:
@@ -189,7 +189,7 @@ class Mirror:
 
     def _collect_job(self, progress: Progress) -> None:
         if self._job is None:
-            # `progress` is younger than the end of the last job only from the call after the one that collected it.
+            # `progress` is known to postdate the last job only in the call after the one that collected the job.
             if self._barrier is None and (self._slot.is_synchronous or not self.is_awaited):
                 self._barrier = progress.flushed
             return
@@ -212,7 +212,7 @@ class Mirror:
         try:
             self._found = on_drive(self.files.store, lambda _: _look_at(self.files), _LOOK_SECONDS)
         except DriveTimeout:
-            self._barrier = None  # there may be a base backup that is not known yet
+            self._barrier = None  # There may be a base backup that has not been seen yet.
         except FileNotFoundError:
             raise MirrorLost("its files are gone") from None
         except OSError as error:
@@ -236,7 +236,7 @@ class Mirror:
             self.fault = self._receiver.messages() or "its WAL receiver was killed"
             self.close()
         if self._receiver is None and self._receiver_retry.is_due():
-            self._receiver_retry.failed()  # until it makes progress
+            self._receiver_retry.failed()  # The attempt counts as failed until it makes progress.
             try:
                 account = on_drive(self.files.store, self._prepare_receiver, _LOOK_SECONDS)
                 self._receiver = Program("pg_receivewal", self._primary.receiver_arguments(self.files), account=account)
@@ -246,7 +246,7 @@ class Mirror:
     def _prepare_receiver(self, _: Path) -> Account | None:
         self.files.prepare_for_receiver()
         if numbers := wal.segments_in(self.files.wal):
-            # One segment earlier, for the record that reaches into the last one.
+            # Start one segment earlier to include the record that extends into the last one.
             start = (max(numbers) - 1) * wal.SEGMENT_BYTES
             self._unchecked_from = min(start, self._unchecked_from or start)
         return account_of(self.files.path)
@@ -291,7 +291,7 @@ def _scrub(files: MirrorDirectory, base: BaseBackup, received: int) -> None:
 
 def _check_wal(files: MirrorDirectory, start: int, received: int) -> None:
     """Verify the WAL from `start` up to `received`, which may be the end of a page inside a record."""
-    for _ in range(2):  # the receiver may complete and rename a segment during the first attempt
+    for _ in range(2):  # The receiver may complete and rename a segment during the first attempt.
         segments = wal.segments_in(files.wal)
         end = wal.valid_end(segments, start)
         if end >= received or (end and received % wal.PAGE_BYTES == 0 and wal.is_clean_end(segments, end)):

@@ -144,12 +144,12 @@ class MirrorSet:
         while not self._stopping.wait(pause):
             try:
                 self._tick(pause)
-            except psycopg.Error as error:  # the server restarts; nothing is committed meanwhile
+            except psycopg.Error as error:  # The server is restarting, so nothing is being committed.
                 self._check.note_error(error)
             except OSError as error:
                 logger.warning("Cannot update the database's mirrors", extra={"reason": describe(error)})
                 self._note_full_drive(error)
-            except Exception:  # commits would wait for ever if this thread ended
+            except Exception:  # Commits would wait forever if this thread ended.
                 logger.exception("Supervision of the database's mirrors failed")
             self._report()
             is_busy = any(mirror.is_starting for mirror in self._mirrors)
@@ -335,7 +335,7 @@ class MirrorSet:
             try:
                 on_drive(self._layout.root, lambda _: status.write(self._layout))
             except OSError:
-                return  # the watch over the primary store reports that
+                return  # The primary store's monitor reports this failure.
             self._published = status
 
     def status(self) -> DatabaseStatus:

@@ -45,7 +45,7 @@ class PrimaryCheck:
         elif self._job is None and not self.damage and time.monotonic() >= self._retry_at:
             if self._checked_at is None:
                 if not self._marker.exists():
-                    self._marker.touch()  # the first base backup checks everything
+                    self._marker.touch()  # The first base backup checks everything.
                 self._checked_at = self._marker.stat().st_mtime
             is_due = time.time() - self._checked_at >= interval_seconds
             if is_due or checksum_failures != self._checked_failures:

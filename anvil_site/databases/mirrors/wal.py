@@ -66,7 +66,7 @@ def is_unpadded(partial: Path) -> bool:
     """Return whether `pg_receivewal` was interrupted while it created this file, and so wrote only zeros."""
     try:
         return partial.stat().st_size < SEGMENT_BYTES and not partial.read_bytes().strip(b"\0")
-    except FileNotFoundError:  # it was completed and renamed meanwhile
+    except FileNotFoundError:  # The segment has just been completed and renamed.
         return False
 
 

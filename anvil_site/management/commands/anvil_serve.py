@@ -37,7 +37,7 @@ class Command(AnvilCommand):
         except BadOptions as error:
             sys.stderr.write(f"anvil: {error}\n")
             sys.exit(USAGE)
-        # From here on this process is the node: what it and its children are given is what the flags said.
+        # Export the flags, so that this process and its children see the same options.
         os.environ.clear()
         os.environ.update(environ)
         sys.exit(Supervisor(options, accept_loss=flags["accept_data_loss"]).run())

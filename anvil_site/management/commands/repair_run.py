@@ -118,7 +118,7 @@ def _require_node(options: Options) -> None:
     try:
         os.kill(read_running_node(layout).pid, 0)
     except PermissionError:
-        return  # it runs, as another account
+        return  # The node runs under another account.
     except (OSError, ValueError) as error:
         raise CommandError(
             f"No node runs on {layout.root}; repairs run in the node: start it ({error}).", returncode=FAILED

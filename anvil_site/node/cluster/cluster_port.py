@@ -68,10 +68,11 @@ def _reached_at(listen: ClusterAddress, port: int) -> tuple[ClusterAddress, ...]
 
 def _own_address(family: socket.AddressFamily) -> str:
     """Return the source address of the default route, or that of the first interface if there is no route."""
-    far_away = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}[family]  # RFC 5737, RFC 3849
+    # These addresses are reserved for documentation (RFC 5737, RFC 3849).
+    far_away = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}[family]
     with socket.socket(family, socket.SOCK_DGRAM) as probe:
         try:
-            probe.connect((far_away, 9))  # sends nothing
+            probe.connect((far_away, 9))  # Connecting a UDP socket sends nothing.
             return str(probe.getsockname()[0])
         except OSError:
             pass

@@ -132,7 +132,7 @@ async def _registered(node: RunningNode, tell: Callable[[View], None]) -> Regist
 def _watched(options: Options, node: RunningNode, clusters: Sequence[str]) -> Sequence[LocalNetwork | EndpointSlices]:
     """Return the enabled mDNS and Kubernetes discovery sources. `clusters` lists the public names of the secrets."""
     watched: list[LocalNetwork | EndpointSlices] = []
-    # Where the database is the node's own, nobody can share it: it is found only by who is told of it.
+    # An embedded database cannot be shared, so such a node is not advertised by mDNS.
     if options.enable_mdns and not node.embedded_database:
         told = [parse_cluster_address(text) for text in node.cluster_addresses]
         watched.append(LocalNetwork(node.node_id, clusters, told, options.cluster_listen))
@@ -160,7 +160,8 @@ def _named(options: Options) -> Sequence[ClusterAddress]:
 
 async def _with_space(said: Metadata, transport: LocalTransport) -> Metadata:
     spaces = known_spaces(await transport.spaces())
-    drives = {space.device or -number: space for number, space in spaces.items()}  # stores on one share it
+    # Stores on the same drive share its space.
+    drives = {space.device or -number: space for number, space in spaces.items()}
     capacity = sum(space.total_bytes for space in drives.values())
     step = max(1, capacity // _STEPS)
     free = sum(space.free_bytes for space in drives.values()) // step * step

@@ -63,7 +63,7 @@ class ChangeNews:
     @asynccontextmanager
     async def heard(self) -> AsyncIterator[None]:
         loop = asyncio.get_running_loop()
-        self._path.unlink(missing_ok=True)  # of a steward that was killed
+        self._path.unlink(missing_ok=True)  # A killed steward leaves its socket behind.
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listening:
             listening.setblocking(False)
             listening.bind(str(self._path))

@@ -49,7 +49,7 @@ class MembershipFeed:
     def _tell(self, line: bytes) -> None:
         for listener in list(self._listeners):
             if listener.transport.get_write_buffer_size() > MAX_LINE_BYTES:
-                listener.transport.abort()  # it reads no more, and comes back if it lives
+                listener.transport.abort()  # The subscriber has stopped reading. It reconnects if it is alive.
             else:
                 listener.write(line)
 
@@ -69,7 +69,7 @@ class MembershipFeed:
                 self._listeners.add(writer)
                 writer.write(self._line)
                 with contextlib.suppress(OSError):
-                    await reader.read(1)  # until the other side closes
+                    await reader.read(1)  # Wait until the subscriber disconnects.
         finally:
             self._listeners.discard(writer)
             writer.close()

@@ -37,7 +37,7 @@ def region_transport(options: Options, node: RunningNode, own: LocalTransport) -
 def peer_application(options: Options, node: RunningNode, own: LocalTransport, nonces_fd: int) -> PeerServer:
     """Create the server for peers' shard requests. `nonces_fd` refers to the nonce table that the workers share."""
     keys = _keys(options)
-    assert keys is not None  # else there is no socket for it
+    assert keys is not None  # The peer socket exists only with a cluster secret.
     return PeerServer(own, keys, node.node_id, SeenNonces(nonces_fd), step_seconds=EXPIRE_AFTER_SECONDS)
 
 

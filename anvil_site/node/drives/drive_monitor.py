@@ -70,7 +70,7 @@ class DriveWatch:
         faults = await self._prober.faults()
         self._note(faults)
         if faults != self._reported:
-            self._reported = None  # A call that fails may have had a part of its effect.
+            self._reported = None  # A failed call may have been partly applied.
             await self._events.faults_changed(faults)
             self._reported = faults
         for number in sorted(self._adopted):
@@ -106,7 +106,7 @@ class DriveWatch:
         try:
             if fault.reason is FaultReason.EMPTY and adopt_empty_drive(path, store.id, self._layout):
                 self._adopted.add(store.number)
-            # Waiting for the second probe leaves somebody who is deleting the whole store undisturbed.
+            # Wait for a second probe, in case the operator is deleting the whole store.
             elif fault.reason is FaultReason.DAMAGED and fault == self._faults.get(store.number):
                 if read_identity(path).id == store.id:
                     make_directories(path)

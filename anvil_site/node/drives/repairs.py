@@ -138,5 +138,5 @@ def _rebalance(options: Options, engine: Engine, throttle: Throttle, passes: Pas
             lambda: in_thread(lambda: erasure_profiles.of_buckets(options.region)),
             ProfileMarks(pool, [name for name, _ in options.storage_class_profiles]),
         ),
-        wanted=False,  # until it is known that nobody has paused it
+        wanted=False,  # Rebalancing stays off until the pause state is known.
     )

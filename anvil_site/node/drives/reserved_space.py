@@ -59,7 +59,7 @@ def room_for_rows(transport: LocalTransport, store: int | None) -> Callable[[], 
         return isinstance(space, StoreSpace) and space.kept_bytes < _kept_of(space.total_bytes) // 2
 
     async def require() -> None:
-        # Nobody waits for a drive while there is room; what was found long ago refuses nobody.
+        # Query the drive only if the cached value shows it as full, and never reject on the cached value alone.
         if is_full(transport.known_spaces()) and is_full(await transport.spaces()):
             raise StorageFull(1)
 

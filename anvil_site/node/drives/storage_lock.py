@@ -61,7 +61,7 @@ class StorageLock:
             pid_file = self._take(*_open(primary / _LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW), primary)
         except OSError as error:
             raise StorageError(f"The storage path {primary} cannot be used: {error.strerror}.") from error
-        with contextlib.suppress(OSError):  # on a full drive the lock works without the pid
+        with contextlib.suppress(OSError):  # On a full drive, the lock still works without the PID.
             os.pwrite(pid_file, f"{os.getpid():<10}\n".encode(), 0)
 
     def release(self) -> None:

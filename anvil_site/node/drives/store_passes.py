@@ -27,7 +27,7 @@ async def open_store_passes(
     """Yield the scrubs and sweeps of this node's stores. Pending damage reports are saved on exit."""
     pool = engine.metadata.pool
     known_since = await asyncio.to_thread(_known_since, options.region)
-    # Sweeps see each shard once: nothing is to be remembered between reports.
+    # A sweep sees each shard once, so reports need no deduplication.
     reports = RepairQueue(RepairRows(pool), remember_seconds=0)
     passes = StorePasses(
         node.stores,

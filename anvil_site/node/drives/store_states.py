@@ -43,7 +43,7 @@ class StoreWatch:
         self._transport = transport
         self._grace_seconds = grace_seconds
         self._clock = clock
-        # Nobody writes down that a store is away: that comes with time.
+        # A store becomes unavailable through elapsed time alone, without a database change.
         self._rest_seconds = min(REST_SECONDS, grace_seconds / 10)
         self._since = clock.monotonic()
         self._conditions: Mapping[int, StoreCondition] = {}

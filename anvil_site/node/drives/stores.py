@@ -86,7 +86,7 @@ def prepare_stores(paths: Sequence[Path], layout: Layout) -> list[LocalStore]:
             if known and not (path / IDENTITY_FILE).exists():
                 logger.warning("Creating a new store; if the path is mistyped, correct it", extra={"path": str(path)})
             make_private_directory(path)
-        return prepare_store(path).id  # the directories of a known store may be missing
+        return prepare_store(path).id  # The directories of a known store may be missing.
 
     stores = []
     for path in paths:

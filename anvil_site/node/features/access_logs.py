@@ -15,6 +15,6 @@ def delivery_job(options: Options, delivery: LogDelivery, keeper: LeaseKeeper) -
     async def deliver(_lease: HeldLease) -> None:
         await delivery.deliver_due()
 
-    # Lines fall due by time alone: they may wait a tenth longer.
+    # Lines become due without a database change, so idle for at most a tenth of the roll interval.
     rest_seconds = min(REST_SECONDS, options.access_log_roll_seconds / 10)
     return keeper.periodic("access-logs", deliver, EVERY_SECONDS, is_due=delivery.is_due, rest_seconds=rest_seconds)

@@ -57,7 +57,7 @@ async def _exchange(gateway: Gateway, request: StoreRequest) -> StoreReply:
     async def receive() -> dict[str, Any]:
         if bodies:
             return {"type": "http.request", "body": bodies.pop(), "more_body": False}
-        await asyncio.Event().wait()  # the caller stays until the reply is complete
+        await asyncio.Event().wait()  # The caller never disconnects before the response is complete.
         raise AssertionError("nothing sets it")
 
     async def send(message: dict[str, Any]) -> None:

@@ -43,7 +43,7 @@ class LogDelivery:
             if lines:
                 await self._rows.clean(self._node)
         except DomainError:
-            return  # the files wait for the database, whose trouble others log
+            return  # Keep the files until the database is back. Other jobs log the outage.
         self._delivered = 0
         await asyncio.to_thread(take_files, self._directory)
 

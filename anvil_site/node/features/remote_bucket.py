@@ -35,9 +35,9 @@ class S3Bucket:
         except RefusedError as refusal:
             if refusal.status == 403:
                 return RemoteVersion(version_id, None)
-            if refusal.status == 405:  # S3 answers so for a delete marker.
+            if refusal.status == 405:  # S3 returns 405 for a delete marker.
                 return RemoteVersion(version_id, Attributes())
-            if refusal.status in (400, 404):  # A store answers 400 for an id of another store's form.
+            if refusal.status in (400, 404):  # A store returns 400 for an id in another store's format.
                 return None
             raise
         if headers.get(VERSION_ID, UNVERSIONED) != version_id:  # A store without versioning ignores the id.
@@ -100,7 +100,8 @@ class S3Bucket:
         try:
             await self._requests.put_document("PutObjectLegalHold", key, _about("legal-hold", version_id), document)
         except RefusedError as refusal:
-            if on or refusal.code not in ("InvalidRequest", "NotImplemented"):  # Without object lock, nothing is held.
+            # Without object lock, there is no hold to remove.
+            if on or refusal.code not in ("InvalidRequest", "NotImplemented"):
                 raise
 
     async def put_retention(self, key: str, version_id: str, retention: Retention, *, bypass_governance: bool) -> None:
@@ -115,7 +116,7 @@ class S3Bucket:
         except RefusedError as refusal:
             if canned and (refusal.status == 403 or refusal.code in _NO_ACLS):
                 return False
-            if refusal.code not in _NO_ACLS:  # Without ACLs, no object is public by its own.
+            if refusal.code not in _NO_ACLS:  # Without ACLs, there is no public grant to remove.
                 raise
         return True
 

@@ -37,7 +37,7 @@ class TraceDesk:
             await self._wanted.wait()
             try:
                 await self._serve()
-            except Exception as error:  # requests and their statistics go on
+            except Exception as error:  # A tracing failure must not affect requests or statistics.
                 logger.warning("Tracing of requests stopped", extra={"reason": str(error)})
             finally:
                 self._traffic.watcher = None

@@ -36,7 +36,7 @@ class UsageReport:
         while page := await asyncio.to_thread(self._page_after, last_id):
             held = await self._usage.of([bucket.id for bucket in page])
             for bucket in page:
-                figures = held.get(bucket.id)  # None: it never held anything
+                figures = held.get(bucket.id)  # A bucket that has always been empty has no row.
                 size, versions = (figures.bytes, figures.versions) if figures else (0, 0)
                 summary.add(BucketFigures(bucket.tenant, bucket.name, size, versions))
             last_id = page[-1].id

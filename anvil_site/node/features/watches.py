@@ -11,6 +11,6 @@ from dataplane.watch.watches import Watches
 
 
 def open_watches(options: Options, pool: MetadataPool) -> Watches:
-    assert options.jwt_secret is not None  # given with the database URLs, or generated
+    assert options.jwt_secret is not None  # The secret is either configured or generated.
     tail = JournalTail(pool, retention=timedelta(seconds=options.journal_retention_seconds))
     return Watches(tail, options.jwt_secret, limit=options.max_watches)

@@ -102,7 +102,7 @@ class Acceptor:
         try:
             connection, _ = self._listening.accept()
         except (BlockingIOError, InterruptedError, ConnectionAbortedError):
-            return False  # another worker was faster, or the client left again
+            return False  # Another worker accepted the connection, or the client disconnected.
         except OSError as error:
             if error.errno not in _EXHAUSTED:
                 raise

@@ -59,7 +59,7 @@ class Child:
                 stdin=subprocess.DEVNULL,
                 env=dict(environ),
                 pass_fds=(*self._inherited, write_end),
-                start_new_session=True,  # a Ctrl-C in the terminal is for the supervisor, which drains us
+                start_new_session=True,  # Ctrl-C must reach only the supervisor, which drains the child.
                 preexec_fn=before_exec(signal.SIGKILL),  # noqa: PLW1509
             )
         except BaseException:

@@ -47,7 +47,7 @@ def open_files_limit() -> int:
 
 
 def prepare_process(name: str) -> None:
-    # Until the role listens to it: a reload must not end a process that is just starting with fresh options.
+    # Ignore SIGHUP until the role installs its handler, so that a reload cannot kill a starting process.
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     libc = ctypes.CDLL(None, use_errno=True)
     if sys.platform == "linux":
@@ -60,7 +60,7 @@ def step_back() -> None:
     """Lower this process's CPU priority below that of requests. Call this before starting threads, which inherit it."""
     with contextlib.suppress(OSError):
         os.nice(_BACKGROUND_NICE)
-    # Linux weighs sessions against each other first, and each child of a node is a session of its own.
+    # Linux divides CPU time among sessions first, and each child runs in its own session.
     with contextlib.suppress(OSError):
         Path("/proc/self/autogroup").write_text(str(_BACKGROUND_NICE))
 

@@ -37,7 +37,7 @@ from dataplane.crypto.keys import KeyRing
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreFault, probe_store
 
-_MIGRATION_LOCK = 0x616E76696C_6D  # "anvil" "m": one node migrates at a time
+_MIGRATION_LOCK = 0x616E76696C_6D  # This is "anvilm" in ASCII. Only one node migrates at a time.
 _LOOK_AGAIN_SECONDS = 0.2
 _PROGRESS_SECONDS = 2.0
 
@@ -61,17 +61,17 @@ def migrate(urls: Mapping[str, str]) -> list[str]:
     changed = [alias for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS) if _missing(urls[alias], alias)]
     if not changed:
         return []
-    # The lock lives in a transaction, so that it also holds behind a pooler, and ends with this connection.
+    # The lock is transaction-scoped, so it works behind a pooler and is released with this connection.
     with psycopg.connect(urls[GLOBAL_ALIAS], prepare_threshold=None) as connection:
-        # Who waited inside a transaction would keep a pooler's connection from the one that migrates.
+        # Poll, because waiting in a transaction could occupy a pooled connection that the migrating node needs.
         while connection.execute("SELECT pg_try_advisory_xact_lock(%s)", [_MIGRATION_LOCK]).fetchone() != (True,):
             connection.rollback()
             time.sleep(_LOOK_AGAIN_SECONDS)
-        changed = [alias for alias in changed if _missing(urls[alias], alias)]  # another node may have been first
+        changed = [alias for alias in changed if _missing(urls[alias], alias)]  # Another node may have migrated first.
         for alias in changed:
             expected = expected_migrations(alias)
             apps = {app for app, _ in expected}
-            # Where one app has all the tables, the others' migrations would do nothing but take seconds.
+            # If one app owns all tables, the other apps' migrations would only waste time.
             only = apps if len(apps) == 1 else ()
             progress = _MigrationProgress(alias, missing_migrations(expected, _applied(urls[alias])))
             asked = {"database": alias, "verbosity": 1, "no_color": True, "interactive": False, "stdout": progress}
@@ -112,7 +112,7 @@ class _MigrationProgress(io.TextIOBase):
                     "Migrating the database",
                     extra={"database": self._database, "done": len(self._begun - begun), "of": len(self._names)},
                 )
-            self._begun |= begun  # one that gave way begins again
+            self._begun |= begun  # A migration restarts after a lock timeout.
         return len(text)
 
 
@@ -135,7 +135,7 @@ def provision(layout: Layout, *, endpoints: Endpoints, key_ring: KeyRing, origin
     if first is not None:
         addresses = {
             "AWS_REGION": endpoints.region,
-            "AWS_DEFAULT_REGION": endpoints.region,  # the name that aws-cli and boto3 read
+            "AWS_DEFAULT_REGION": endpoints.region,  # aws-cli and boto3 read this name.
             "AWS_ENDPOINT_URL": endpoints.api_url,
             "ANVIL_ADMIN_URL": endpoints.admin_url,
         }

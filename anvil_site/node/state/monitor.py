@@ -79,7 +79,7 @@ class StateWatch:
             rounds += 1
             try:
                 self._round(probe=rounds % _PROBE_EVERY_ROUNDS == 0)
-            except Exception:  # the next round may succeed, and nothing else watches the primary store
+            except Exception:  # The next round may succeed, and nothing else monitors the primary store.
                 logger.exception("Cannot update the node's state on its stores")
 
     def _round(self, *, probe: bool) -> None:
@@ -94,7 +94,7 @@ class StateWatch:
         has_failed = self._failed_rounds >= _FAILED_ROUNDS or self._hung_rounds >= _HUNG_ROUNDS
         if fault is not None and has_failed and self._can_recover():
             if self._probe is not None:
-                self._probe.outcome(0)  # abandons it, so that nothing waits for this drive again
+                self._probe.outcome(0)  # Abandon the probe, so that nothing waits for this drive again.
             self._on_failure(f"The primary store {self._layout.root} has failed: {describe(fault)}.")
 
     def _primary_fault(self, *, probe: bool) -> OSError | None:
@@ -104,7 +104,7 @@ class StateWatch:
             if self._probe is None and (probe or self._failed_rounds):
                 self._probe = DriveCall(self._layout.root, probe_writes)
             if self._probe is not None:
-                # A probe that is slow stays in flight for later rounds, and keeps no other call from the drive.
+                # A slow probe stays in flight for later rounds, and does not block other calls to the drive.
                 if not self._probe.is_done(1.0):
                     return DriveTimeout()
                 finished, self._probe = self._probe, None
@@ -125,7 +125,7 @@ class StateWatch:
     def _can_recover(self) -> bool:
         """Return whether opening the stores again would help. Otherwise the node serves what it still can."""
         record = self._replicas.record
-        # Drives that all stall together, as under a heavy load, are no reason to move.
+        # Do not fail over if all drives stall together, as under heavy load.
         probes = on_drives(self._replicas.usable().keys() - {self._layout.root}, probe_writes)
         working = [path for path, error in probes.items() if error is None]
         mirrors = (Path(record.stores[store_id]) for store_id in record.mirrors.values())

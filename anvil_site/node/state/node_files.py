@@ -55,7 +55,7 @@ def repair_files(layout: Layout, copies: Files, options: Options) -> None:
     present = read_all_files(layout)
     key_name, identity_name = _name(layout, layout.secret_encryption_key), _name(layout, layout.identity)
     lost = copies.keys() - present.keys()
-    if identity_name in present:  # then the operator may have deleted these on purpose
+    if identity_name in present:  # The operator may have deleted these on purpose.
         lost -= {layout.credentials.name, *(() if uses_key_file else (key_name,))}
     if identity_name in copies and copies[identity_name] != present.get(identity_name):
         lost.add(identity_name)
@@ -105,7 +105,7 @@ def _changing(layout: Layout) -> tuple[Path, ...]:
 def _read(layout: Layout, paths: Iterable[Path]) -> dict[str, bytes]:
     files = {}
     for path in paths:
-        with contextlib.suppress(FileNotFoundError, ValueError):  # a damaged file counts as a lost one
+        with contextlib.suppress(FileNotFoundError, ValueError):  # A damaged file counts as lost.
             content = path.read_bytes()
             if path.suffix == ".json":
                 json.loads(content)

@@ -129,7 +129,7 @@ class Recovery:
             if facts.store_id in self.record.stores and path not in survey.faults and facts.free_bytes >= size_bytes
         }
         mirrors = [mirror.store for mirror in survey.current_mirrors]
-        # The database stays on its drive, unless that has damaged it before.
+        # The database stays on its drive, unless that drive has corrupted it before.
         staying = survey.primary if survey.primary in devices else None
         suspect = staying if staying is not None and any(Layout(staying).set_aside.glob("*/postgres")) else None
         ranked = sorted(devices, key=lambda path: (path == suspect, path != staying, path == source, path in mirrors))
@@ -156,7 +156,7 @@ class Recovery:
     def _install(self, point: RestorePoint, target: Path, files: Files) -> NodeRecord:
         hit("recovery.replayed")
         source, layout = point.mirror, Layout(target)
-        # Other mirrors and later base backups may hold changes from behind the restored position.
+        # Other mirrors and later base backups may contain changes after the restored position.
         continues = source.id in self.record.mirrors and point.is_complete
         for later in source.base_backups() if continues else ():
             if later.start > point.base.start:

@@ -29,8 +29,8 @@ Files = Mapping[str, bytes]
 _FORMAT = 1
 _NAME = re.compile(r"secrets-(\d{10})-[0-9a-f]{8}\.json")
 _KEY_BYTES = 32
-_BLOCK_BYTES = 16  # what the library splits at a time
-_NONCE = bytes(12)  # each key encrypts one message
+_BLOCK_BYTES = 16  # The library splits one block at a time.
+_NONCE = bytes(12)  # A fixed nonce is safe because each key encrypts one message.
 
 
 @dataclass(frozen=True, slots=True)

@@ -125,7 +125,7 @@ class Survey:
         """Return the newest record with the paths at which its stores are now."""
         assert self.record is not None
         present = {store_id: path for store_id in self.record.stores if (path := self.path_of(store_id))}
-        # A store that is absent stays listed at its old path, unless another one has taken that.
+        # An absent store stays listed at its old path, unless another store now uses that path.
         stores = {
             store_id: str(present.get(store_id, path))
             for store_id, path in self.record.stores.items()

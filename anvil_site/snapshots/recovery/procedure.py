@@ -71,7 +71,7 @@ class Recovery:
         self._local = LocalShardFiles(stores)
 
     def run(self, show_lost: ShowLost) -> Outcome | Waiting:
-        # A wrong key or region is found out before anything is written.
+        # Detect a wrong key or region before anything is written.
         newest = newest_contents(self._options, self._local, self._request.snapshot)
         is_alone = newest is not None and not _missing_nodes(newest.stores, [self._node])
         self._begin()

@@ -147,7 +147,7 @@ class Restoration:
             if isinstance(descriptor, Descriptor) and descriptor.lineage == chosen.lineage and prefix <= chosen.prefix:
                 with contextlib.suppress(BackupFailed):  # It was encrypted under a key that has been retired.
                     kept.append(descriptor.open(self._ring).layout)
-        # A catalog that is marked as damaged has the next snapshot made as soon as a node runs.
+        # Marking the catalog as damaged triggers a new snapshot as soon as a node runs.
         return Catalog(chosen.lineage, kept, damaged=True)
 
 

@@ -24,7 +24,7 @@ from dataplane.shards.walk import FoundShard
 SUFFIX_CHARACTERS: Final = 17
 """The last 64 bits of a UUID as text. A blob's id shares them with the ids of its re-encoded shards."""
 
-_LOCK: Final = 0x616E76696C_72  # "anvil" "r"
+_LOCK: Final = 0x616E76696C_72  # This is "anvilr" in ASCII.
 
 # If the server crashes, it empties the unlogged tables together, and the nodes report again.
 _CREATE: Final = """

@@ -109,7 +109,7 @@ class AwsSettings:
             chain = self._session.get_component("credential_provider")
             if not instance_role:
                 chain.remove("iam-role")
-            for name in _ROLE_PROVIDERS:  # aws-cli's cache, so that an MFA code is not needed for every command
+            for name in _ROLE_PROVIDERS:  # Share aws-cli's cache, so that an MFA code is not needed for every command.
                 chain.get_provider(name).cache = JSONFileCache(str(self._directory / "cli" / "cache"))
             found = self._session.get_credentials()
         if found is None:
@@ -170,7 +170,8 @@ class AwsSettings:
             "region": ("region", ["AWS_REGION", "AWS_DEFAULT_REGION"], None, None),
         }
         session = Session(variables, profile=self._explicit_profile or None)
-        session.set_config_variable("defaults_mode", "legacy")  # the mode "auto" asks the instance metadata service
+        # The "auto" mode would query the instance metadata service.
+        session.set_config_variable("defaults_mode", "legacy")
         return session
 
     def _client(self, endpoint_url: str | None, region: str, *, configured_urls: bool = True) -> Any:

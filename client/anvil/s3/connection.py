@@ -118,7 +118,7 @@ class Connection:
                     continue
                 if error.http_status == 404 or (delay := self._retry_delay(error, attempt)) is None:
                     raise
-            except BaseException:  # from `body` or `receive`, in the middle of the exchange
+            except BaseException:  # `body` or `receive` failed in the middle of the exchange.
                 self.close()
                 raise
             time.sleep(delay)
@@ -226,7 +226,7 @@ class Connection:
         if error.http_status not in _REDIRECT_STATUSES:
             return False
         if not region and slash and error.code.startswith(f"{error.http_status} "):
-            region = self._region_of(bucket)  # HEAD of an object fails without naming the region
+            region = self._region_of(bucket)  # A failed HEAD of an object does not name the region.
         if not _REGION.fullmatch(region) or region == route.region:
             return False
         self._router.redirect(bucket, region)
@@ -251,7 +251,7 @@ class Connection:
     def _opened(self, route: Route) -> http.client.HTTPConnection:
         own = self._thread
         if own.reply is not None and not own.reply.isclosed():
-            self.close()  # the rest of that reply would be taken for the next one
+            self.close()  # The rest of that response would be mistaken for the next one.
         if own.opened is not None and own.host != route.host:
             own.idle.setdefault(own.host, []).append(own.opened)
             own.opened = None
@@ -301,7 +301,7 @@ class Connection:
         own.reply = reply = http.client.HTTPResponse(opened.sock, method=call.method)
         reply.begin()
         if reply.will_close:
-            opened.close()  # the socket stays open until the reply is read; the next request opens another
+            opened.close()  # The socket stays open until the response is read. The next request opens another.
         return reply, is_whole
 
     def _write(self, opened: http.client.HTTPConnection, call: _Call) -> bool:
@@ -326,7 +326,7 @@ class Connection:
         try:
             for block in blocks:
                 opened.send(block)
-        except (BrokenPipeError, ConnectionResetError):  # a store may refuse a request without reading its body
+        except (BrokenPipeError, ConnectionResetError):  # A store may reject a request without reading its body.
             return False
         return True
 

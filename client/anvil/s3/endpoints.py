@@ -60,7 +60,7 @@ def write_aliases(environment: Mapping[str, str], aliases: Mapping[str, Endpoint
     path = alias_file(environment)
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     document = json.dumps({name: _values(endpoint) for name, endpoint in sorted(aliases.items())}, indent=2)
-    descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=".aliases-")  # made with mode 0600
+    descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=".aliases-")  # The file is created with mode 0600.
     try:
         with open(descriptor, "w", encoding="utf-8") as file:
             file.write(document + "\n")
@@ -81,7 +81,7 @@ def checked_url(url: str) -> str:
     try:
         address = urlsplit(url)
         is_whole = address.scheme in ("http", "https") and address.hostname and address.port != 0
-    except ValueError:  # of a port that is no number, or an address with one bracket
+    except ValueError:  # The port is not a number, or a bracket is unmatched.
         is_whole = False
     if not is_whole or address.query or address.username or not url.isascii() or not url.isprintable() or " " in url:
         raise UsageMistaken(f"{url!r} is no endpoint: write http://HOST:PORT or https://HOST")

@@ -105,7 +105,7 @@ class FolderView(BucketView):
         files = [
             FileRow(each.key[len(prefix) :], self.address(OBJECT, key=each.key), each)
             for each in page.objects
-            if each.key != prefix  # the empty object that stands for the folder itself
+            if each.key != prefix  # Skip the empty object that represents the folder itself.
         ]
         context = {
             "prefix": prefix,

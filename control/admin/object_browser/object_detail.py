@@ -103,7 +103,7 @@ class ObjectView(BucketView):
         """
         preview = preview_of(found.key, found.content_type)
         if preview is None or not found.size or (preview.kind == "parquet" and version):
-            return {}  # S3 Select knows no versions
+            return {}  # S3 Select cannot read a specific version.
         method, query = "GET", [("response-content-type", preview.content_type), *INLINE]
         if preview.kind == "parquet":
             method, query = "POST", [("select", ""), ("select-type", "2")]
@@ -173,7 +173,7 @@ class ObjectView(BucketView):
             case "restore":
                 details.restore(self.objects, key, version)
                 return "The version is the newest one now."
-            case "delete_version" | "undelete":  # of the marker that hides the others
+            case "delete_version" | "undelete":  # Undeleting removes the delete marker.
                 refused = details.delete(self.objects, [(key, version)])
                 if refused:
                     raise StoreRefusal(409, "", refused[0])

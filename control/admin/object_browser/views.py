@@ -114,7 +114,7 @@ class BucketView(View):
         return BucketObjects(self.bucket.name, key, access, request.META.get("REMOTE_ADDR", ""))
 
     def refuse(self, request: HttpRequest, status: int, text: str) -> HttpResponse:
-        status = max(status, HTTPStatus.BAD_REQUEST)  # a redirect to another region leads no browser anywhere
+        status = max(status, HTTPStatus.BAD_REQUEST)  # A browser cannot follow an S3 redirect to another region.
         context = {"refusal": text, "denied": status == HTTPStatus.FORBIDDEN}
         return self.render(request, "control/admin/objects_refused.html", context, status=status)
 

@@ -38,7 +38,7 @@ class AppSerializer(StrictFields, serializers.ModelSerializer[App]):
         model = App
         fields = ["id", "tenant", "name", "enabled", "created_at"]
         read_only_fields = ["enabled"]
-        validators: list[Any] = []  # the service answers 409 where the name is taken
+        validators: list[Any] = []  # The service reports a duplicate name as 409.
 
 
 class AppChangeSerializer(StrictFields, serializers.ModelSerializer[App]):
@@ -155,7 +155,7 @@ class GrantSerializer(StrictFields, serializers.ModelSerializer[Grant]):
     class Meta:
         model = Grant
         fields = ["id", "app", "tenant", "app_name", "action", "resource", "created_at"]
-        validators: list[Any] = []  # granting twice is no error
+        validators: list[Any] = []  # Granting is idempotent.
 
 
 class GrantViewSet(mixins.CreateModelMixin, mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[Grant]):

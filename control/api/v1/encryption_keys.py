@@ -26,7 +26,7 @@ class EncryptionKeySerializer(StrictFields, serializers.ModelSerializer[Encrypti
         model = EncryptionKey
         fields = ["id", "tenant", "name", "enabled", "created_at"]
         read_only_fields = ["enabled"]
-        validators: list[Any] = []  # the service answers 409 where the name is taken
+        validators: list[Any] = []  # The service reports a duplicate name as 409.
 
 
 class EncryptionKeyChangeSerializer(StrictFields, serializers.ModelSerializer[EncryptionKey]):

@@ -27,7 +27,7 @@ class RemoteSerializer(StrictFields, serializers.ModelSerializer[Remote]):
         model = Remote
         fields = ["id", "tenant", "name", "url", "region", "access_key", "secret_key", "paused", "created_at"]
         read_only_fields = ["paused"]
-        validators: list[Any] = []  # the service answers 409 where the name is taken
+        validators: list[Any] = []  # The service reports a duplicate name as 409.
 
 
 class RemoteChangeSerializer(RemoteSerializer):

@@ -106,7 +106,7 @@ class SearchView(APIView):
     best matches first.
     """
 
-    permission_classes = (OfWholeDeployment,)  # it reads, though by POST
+    permission_classes = (OfWholeDeployment,)  # This view is read-only, although it uses POST.
 
     @extend_schema(request=SearchSerializer, responses=SearchAnswerSerializer, operation_id="search")
     def post(self, request: Request) -> Response:

@@ -36,7 +36,8 @@ class UserSerializer(StrictFields, serializers.ModelSerializer[AdminUser]):
 
 
 class UserChangeSerializer(StrictFields, serializers.ModelSerializer[AdminUser]):
-    ignored = frozenset(("password",))  # `set-password` changes it, and ends the user's sessions
+    # The password is changed by `set-password`, which also ends the user's sessions.
+    ignored = frozenset(("password",))
     tenant = _tenant_field()
 
     class Meta:

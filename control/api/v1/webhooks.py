@@ -36,7 +36,7 @@ class WebhookSerializer(StrictFields, serializers.ModelSerializer[Webhook]):
         model = Webhook
         fields = ["id", "tenant", "name", "url", "enabled", "paused", "created_at"]
         read_only_fields = ["enabled", "paused"]
-        validators: list[Any] = []  # the service answers 409 where the name is taken
+        validators: list[Any] = []  # The service reports a duplicate name as 409.
 
 
 class WebhookChangeSerializer(StrictFields, serializers.ModelSerializer[Webhook]):

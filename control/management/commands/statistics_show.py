@@ -34,5 +34,5 @@ class Command(ControlCommand):
         )
         rows = history_rows(subject, options["span"])
         if options["format"] == "table":
-            rows = [row for row in rows if row["requests"]]  # the others are many, and say nothing to people
+            rows = [row for row in rows if row["requests"]]  # Idle periods would clutter the table.
         self.list(rows, columns=COLUMNS[:9])

@@ -31,7 +31,7 @@ def create(
     validate_name(name, argument="app name")
     try:
         with transaction.atomic():
-            # Locked, so that the tenant cannot vanish between its lookup and the app's foreign key.
+            # Lock the tenant so that it cannot be deleted before the app is inserted.
             owner = Tenant.objects.select_for_update(no_key=True).filter(pk=tenant.pk).first()
             if owner is None:
                 raise NoSuchResource("tenant", tenant.name)

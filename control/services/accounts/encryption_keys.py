@@ -54,7 +54,7 @@ def ensure(tenant_id: int, name: str, *, key_ring: KeyRing, origin: Origin) -> N
     """Create the key if it does not exist. Raises `InvalidArgument` or `QuotaExceeded`."""
     tenant = Tenant.objects.filter(pk=tenant_id).first()
     if tenant is not None and not EncryptionKey.objects.filter(tenant=tenant, name=name).exists():
-        with contextlib.suppress(AlreadyExists):  # two first requests at a time
+        with contextlib.suppress(AlreadyExists):  # A concurrent request may have created the key.
             create(tenant, name, key_ring=key_ring, origin=origin)
 
 

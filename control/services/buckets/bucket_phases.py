@@ -93,7 +93,7 @@ def make_ready(bucket: Bucket, *, regional: RegionalSide) -> Bucket:
                 row.save(update_fields=["state"])
                 announce(Changed.BUCKET, row.name)
     if row is None:
-        # Created, published and deleted by others meanwhile: the state made above belongs to nobody.
+        # Other requests completed and deleted the bucket meanwhile, so the state created above is orphaned.
         regional.buckets.retire(bucket.pk)
         raise OperationAborted(f"the bucket {bucket.name!r}")
     return row

@@ -64,7 +64,7 @@ def _finish(entry: OutboxEntry, regional: RegionalSide) -> None:
         try:
             bucket_phases.make_ready(entry.bucket, regional=regional)
         except OperationAborted:
-            return  # deleted meanwhile, and the entry with it
+            return  # The bucket and its entry were deleted meanwhile.
         return
     bucket_phases.finish_delete(entry, regional=regional)
 

@@ -44,7 +44,7 @@ def look(now: datetime | None = None) -> None:
         return
     newest = _living().aggregate(Max("id"))["id__max"] or 0
     if not newest and (before is None or not (before.waiting or before.per_second >= LOWEST)):
-        return  # a database at rest is not written to
+        return  # Avoid writing to an idle database.
     rate = 0.0
     if before is not None and 0 < at - before.at < STALE_SECONDS:
         done = max(0, before.waiting - _living().filter(id__lte=before.last_id).count())

@@ -121,7 +121,7 @@ def _each(which: Q, kind: str, action: str, origin: Origin, change: Callable[[in
     if not TaskRow.objects.filter(kind=kind).exists():
         raise NoSuchResource("task of the kind", kind)
     found = TaskRow.objects.filter(which, kind=kind)
-    # Those that die again meanwhile are not met twice: the ids only grow within this look.
+    # Paging by increasing ID visits each task once, even if it dies again meanwhile.
     changed, met, after = 0, 0, 0
     with transaction.atomic():
         while met < MOST_AT_ONCE:

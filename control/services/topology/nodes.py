@@ -107,7 +107,7 @@ def register_store(
     if weight <= 0:
         raise InvalidArgument("weight", weight, "it must be more than 0; a store is emptied by draining it.")
     with transaction.atomic():
-        # Serialises numbering within the region.
+        # The lock serializes store numbering within the region.
         region = Region.objects.select_for_update(no_key=True).filter(pk=node.region_id).first()
         if region is None:
             raise NoSuchResource("region", str(node.region_id))

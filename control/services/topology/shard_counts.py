@@ -104,7 +104,7 @@ def _read(found: dict[str, Any]) -> Count:
         found["at"],
         found["took_seconds"],
         {int(number): Amount(*amount) for number, amount in found["stores"].items()},
-        # A node of an earlier version counts without these.
+        # Counts from earlier versions lack these fields.
         {int(number): dict(shards) for number, shards in found.get("parity", {}).items()},
         frozenset(found.get("lost", ())),
         Shortage(*found.get("short", ())),

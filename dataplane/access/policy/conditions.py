@@ -122,7 +122,7 @@ def _parsed(parse: Callable[[str], Any], name: str, value: Any) -> Any:
     raise MalformedPolicy(f"Invalid value in Conditions for operator {name}")
 
 
-# Texts
+# Strings
 
 
 def _same_text(wanted: Pattern, value: str, values: Values) -> bool:
@@ -142,7 +142,7 @@ _exact: Final = partial(Pattern, wildcards=False, variables=True)
 _pattern: Final = partial(Pattern, wildcards=True, variables=True)
 
 
-# Numbers and moments
+# Numbers and dates
 
 
 def _number(text: str) -> float:
@@ -182,7 +182,7 @@ def _ordered_family(prefix: str, parse: Callable[[str], float]) -> dict[str, Ope
     }
 
 
-# Truth, addresses, names of resources
+# Booleans, IP addresses and ARNs
 
 
 def _truth(text: str) -> bool:

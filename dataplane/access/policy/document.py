@@ -58,7 +58,7 @@ class Statement:
         if self.but_principals:
             return not self.principals.include(principal)
         if self.effect is Effect.ALLOW and question.own_tenant:
-            # Who names the owner's own tenant leaves it to the tenant, and its apps have their grants.
+            # Naming the owning tenant only delegates to that tenant, so its apps still need their own grants.
             return self.principals.name(principal, session_only=question.session_only)
         return self.principals.include(principal)
 

@@ -226,7 +226,7 @@ def _trust_statement(item: dict[str, Any]) -> Statement:
     for action in actions:
         if not action.could_match("sts:") and not action.reaches_below("sts:"):
             raise MalformedPolicy("AssumeRole policy may only specify STS AssumeRole actions.")
-    # No resource is named: it is the role.
+    # A trust policy names no resource, because it applies to its role.
     return Statement(effect, principals, but_principals, actions, but_actions, (), True, _conditions(item))
 
 

@@ -103,7 +103,7 @@ class Pattern:
         symbols = list(first) if isinstance(first, str) else list("\0".join(first))
         if len(self._pieces) == 1 and len(symbols) < len(prefix):
             return False
-        # What the first `*` stands for may be all the rest of the prefix.
+        # The first `*` can match the rest of the prefix.
         return all(symbol in ("\0", character) for symbol, character in zip(symbols, prefix, strict=False))
 
     def beginning(self, values: Values) -> tuple[str, tuple[str | Wildcard, ...]] | None:

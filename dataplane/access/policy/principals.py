@@ -115,7 +115,7 @@ class Principals:
             return True
         if not self.named:
             return False
-        # What was written before a tenant's ARNs lost their account still means the same.
+        # ARNs written before the tenant became accountless must still match.
         for account in {principal.account, principal.tenant_name}:
             names = _names(principal, account)
             if not self.named.isdisjoint(names[:1] if session_only else names):

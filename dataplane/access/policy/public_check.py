@@ -37,7 +37,7 @@ def is_public(statements: tuple[Statement, ...]) -> bool:
 
 def _narrows(condition: Condition) -> bool:
     if condition.if_exists or condition.quantifier is Quantifier.ALL:
-        return False  # who sends no value at all gets in
+        return False  # A request without the key satisfies the condition.
     if condition.key == "aws:sourceip":
         return condition.operator_name == "IpAddress" and all(map(_is_narrow, condition.wanted))
     return (

@@ -27,9 +27,9 @@ class DeleteBucket:
         self._uploads = uploads
 
     def task_kind(self) -> TaskKind:
-        # For ever: giving up would leave the space of the parts taken.
+        # Retry forever, because giving up would leak the parts' space.
         retry = RetryPolicy(Backoff(first_seconds=2.0), max_attempts=None)
-        # The database does all of the work: more at once would only get in the way of requests.
+        # The database does all the work, so more concurrency would only slow down requests.
         return TaskKind(KIND, self.run, retry=retry, concurrency=1, total=2)
 
     async def run(self, payload: Payload) -> None:

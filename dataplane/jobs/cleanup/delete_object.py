@@ -47,7 +47,7 @@ class DeleteObject:
         self._is_held = is_held
 
     def task_kind(self) -> TaskKind:
-        # For ever: a store may be away for long, and giving up would leave its space taken.
+        # Retry forever, because a store may be unavailable for a long time and giving up would leak its space.
         return TaskKind(
             KIND,
             self.run,

@@ -47,7 +47,7 @@ class ExpireSpool:
         return PeriodicJob("expire-spool", self.run, EVERY_SECONDS)
 
     async def run(self) -> None:
-        # By how much the wall clock was set forward since: it made files look old that are being written.
+        # Compensate for forward jumps of the wall clock, which make files that are still being written look old.
         jumped_seconds = max(0.0, self._ahead_seconds() - self._ahead_at_first_seconds)
         deadline = self._clock.now().timestamp() - jumped_seconds - self._expire_after_seconds
         for path in self._store_paths:

@@ -129,7 +129,7 @@ class Lifecycle:
                     key = ""
                     continue
             except NoSuchBucket:
-                pass  # deleted meanwhile
+                pass  # The bucket was deleted during the scan.
             except UnreadableRulesError as error:
                 logger.error("Lifecycle rules cannot be read", extra={"bucket": bucket.name, "reason": str(error)})
             bucket_id, key = bucket_id + 1, ""
@@ -265,7 +265,7 @@ class KeyHistory:
         Return None for a noncurrent version whose successor was not seen, because its noncurrent age is unknown.
         """
         newer, self._newer = self._newer, seen
-        # A current one may follow a newer one all the same: that was deleted between two pages.
+        # A current version can follow a newer one that was deleted between two pages.
         if seen.is_current or newer is None or newer.key != seen.key:
             newer, self._past_with_data = None, 0
             if not seen.is_current:

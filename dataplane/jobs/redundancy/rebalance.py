@@ -183,7 +183,7 @@ class Rebalance:
         async def work() -> None:
             for blob in waiting:
                 if not self.wanted:
-                    return  # the page is looked at again
+                    return  # The page is processed again later.
                 if self._recode is not None and (profiles := self._recode.better(blob, stores)):
                     done = await self._recode.run(progress.lease, blob, profiles, stores)
                     progress.count("recoded" if done else "left")
@@ -222,7 +222,7 @@ class Rebalance:
             finding = await inspect_shard(self._transport, placed, index, full=True, pace=self._throttle.pace)
             if finding.state is ShardState.GOOD:
                 moved[index] = number
-        # Where the row has changed, what was written is a file without an object, and the sweep's.
+        # If the row has changed, the new files are orphans, which the sweep removes.
         if not moved or not await self._places.move_shards(blob, _with(blob.stores, moved)):
             return 0
         hit("jobs.repair_row_changed")

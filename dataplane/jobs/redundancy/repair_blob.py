@@ -87,7 +87,7 @@ class RepairBlob:
         self._longest_seconds = max(LONGEST_SECONDS, CONCURRENCY * SLOWEST_BLOB_BYTES / bytes_per_second)
 
     def task_kind(self) -> TaskKind:
-        # For ever: giving up would leave an object short, and a store may come back after long.
+        # Retry forever, because giving up would leave the object degraded and a store may return much later.
         return TaskKind(
             KIND,
             self.run,
@@ -120,7 +120,7 @@ class RepairBlob:
             suspects = suspects | one_round.met
         raise RepairIncomplete("the blob changed, or showed new damage, at every attempt")
 
-    # What a round uses
+    # Accessors for a repair round
 
     @property
     def rows(self) -> RepairTable:
@@ -160,7 +160,7 @@ class _Round:
         await self._look()
         owner, blob = self._owner, self._blob
         states = {index: finding.state for index, finding in self._found.items()}
-        # Fresh: a drive that was replaced just now answers that the shard is missing, and is to get it back itself.
+        # Bypass the cache, so that a drive that was just replaced receives its missing shard itself.
         roomy = await owner.transport.writable(Stripes.of(blob).shard_bytes, fresh=True)
         self._plan = plan_repair(blob, states, owner.conditions(), roomy)
         targets = self._plan.targets(blob)
@@ -184,7 +184,7 @@ class _Round:
         spares = self._blob.profile.m - lost
         raise RepairIncomplete(
             f"{good} good shards of {self._blob.profile} were found; {described}",
-            # What cannot be rebuilt now must not get ahead of what can.
+            # Blobs that cannot be rebuilt now must not take priority over those that can.
             priority=spares if spares >= 0 else None,
         )
 
@@ -250,7 +250,7 @@ class _Round:
     async def _move(self, moved: Mapping[int, int]) -> None:
         blob = self._blob
         if not await self._owner.rows.move_shards(blob, _with(blob.stores, moved)):
-            # Deleted, or moved by somebody else: what was written here is an orphan, and the sweep's.
+            # The blob was deleted or moved concurrently. The new files are orphans, which the sweep removes.
             self.again = True
             return
         hit("jobs.repair_row_changed")
@@ -266,7 +266,7 @@ class _Round:
             finding.state is ShardState.GOOD for index, finding in self._found.items() if index not in moved
         )
         if still_there < blob.profile.k:
-            return  # a read that has the old row could not be served without them
+            return  # Reads that use the old row still need these files.
         now = await self._owner.rows.living_blob(blob.id)
         if now is None or now.shards_id != blob.shards_id:
             return

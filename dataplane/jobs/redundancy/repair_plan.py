@@ -64,7 +64,7 @@ def plan_repair(
                 plan.in_place.append(index)
             else:
                 homeless.append(index)
-    # What is lost comes before what is only to be moved, should there be too few places.
+    # If there are too few destinations, lost shards take priority over those that only need to move.
     homeless.sort(key=lambda index: found[index] is ShardState.GOOD)
     places = _places(blob, homeless, conditions, list(usable.values()))
     plan.moves = {index: store.number for index, store in zip(homeless, places, strict=False)}

@@ -97,7 +97,7 @@ class LossSweep:
 
         async def work(progress: Progress) -> float | None:
             if _changed(progress.state, marks):
-                # The stores are others than those that were looked at so far.
+                # The stores have changed since the sweep began, so it starts over.
                 progress.state.place, progress.state.counts = "", {}
                 progress.state.about |= marks
             await LossSearch(self._transport, self._rows, self._reports, self._passes.monotonic).run(progress)
@@ -160,7 +160,7 @@ class LossSearch:
         ]
         found = await self._states(page, names)
         bad = [name for name in names if found[name] in REASONS]
-        # Deleted, moved or repaired since the page was read?
+        # Reload the rows, since the blobs may have been deleted, moved or repaired in the meantime.
         now = await self._rows.blobs(list({name[0] for name in bad}))
         for name in names:
             shards_id, index, store = name

@@ -144,7 +144,7 @@ class OrphanSweep:
             await self._walk_through(progress, self._count)
             if not self._anything_to_remove(progress):
                 return self._next_wanted(progress)
-            # What is left behind is counted anew while the rest is removed.
+            # The removal phase counts the skipped files again.
             state.counts = {}
             await progress.begin_phase(_REMOVING)
         await self._walk_through(progress, self._remove)
@@ -196,7 +196,7 @@ class OrphanSweep:
                     began = self._passes.monotonic()
                     await visit(progress, leaf, await self._suspects(progress, leaf, bunch))
                     await progress.reached(f"{leaf}/{bunch[-1]}")
-                    # At most half of the time: requests come first.
+                    # Work at most half of the time, so that requests take priority.
                     await asyncio.sleep(self._passes.monotonic() - began)
                 after = names[-1]
         await self._in_store(lambda: None)
@@ -269,7 +269,7 @@ class OrphanSweep:
 
         removed = await self._in_store(remove_all)
         if failures:
-            # The next pass tries again; this one goes on with the others.
+            # Continue with the other files. The next pass retries these.
             progress.count("stuck", len(failures))
             logger.warning(
                 "Cannot remove orphan files",

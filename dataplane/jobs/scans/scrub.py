@@ -83,7 +83,7 @@ class ScrubStore:
             if leaf >= _leaf_of(progress.state.place):
                 await self._leaf(progress, leaf)
             self._progress_seen.set((number + 1) / len(leaves))
-        # An unmounted drive has no leaves: then nothing was proven.
+        # Check the store again: a drive that was unmounted during the pass looks empty, and nothing was verified.
         await self._leaves()
         return None
 
@@ -127,7 +127,7 @@ class ScrubStore:
         try:
             return await self._lane.run(lambda: self._walk.names(leaf, after))
         except OSError as error:
-            # The sweep for losses finds that no shard in here can be reached.
+            # The loss sweep will detect that the shards in this directory are unreachable.
             logger.error(
                 "Cannot read a shard directory",
                 extra={"store": self._store.number, "directory": leaf, "reason": str(error)},
@@ -148,7 +148,7 @@ class ScrubStore:
         if finding.state is ShardState.UNREACHABLE:
             raise PassInterrupted(finding.detail)
         if finding.state in REASONS and not await self._still_belongs(shard):
-            return  # deleted, or moved, while it was looked at
+            return  # It was deleted or moved during the check.
         progress.count(finding.state.value)
         progress.count("bytes", finding.bytes_read)
         self._files_seen[finding.state].inc()

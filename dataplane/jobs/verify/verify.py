@@ -64,7 +64,7 @@ class Verifier:
 
     async def run(self, bucket: VerifiedBucket, prefix: str = "") -> AsyncIterator[Finding]:
         """Yield a finding for each degraded or lost version or upload whose key starts with `prefix`."""
-        # Uploads first: one that is completed meanwhile is met again as a version.
+        # Check uploads first, so that one that completes in the meantime is found as a version.
         upload_place: UploadPlace | None = None
         while uploads := await self._held.uploads(bucket.id, prefix=prefix, place=upload_place):
             for finding in await _some_at_once(partial(self._upload, bucket), uploads):

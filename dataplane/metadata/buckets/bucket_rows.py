@@ -16,7 +16,7 @@ GET_STATE = statement(
     """
 )
 
-# Stronger than an update needs: it waits for every commit that read the old state, and they all hold it FOR KEY SHARE.
+# FOR UPDATE is needed to wait for the commits that read the old state, which hold the row FOR KEY SHARE.
 HOLD_STATE = statement(
     f"""
     SELECT versioning, object_lock, deleted FROM {BUCKET_STATE} WHERE bucket_id = %(bucket_id)s::bigint FOR UPDATE

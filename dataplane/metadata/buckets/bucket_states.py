@@ -43,8 +43,8 @@ RETIRE = statement(
     """
 )
 
-# Uploads in progress do not keep a bucket alive (as on AWS and Ceph): they end with it. There may be very many, so a
-# task ends them, after nothing can be put into the bucket any more.
+# As on AWS and Ceph, uploads in progress do not prevent deleting a bucket. There may be many, so a task aborts them
+# once the bucket accepts no more writes.
 ADD_TASK = statement(
     insert_tasks(
         f"""

@@ -66,7 +66,7 @@ class PgArray:
     def dump(self) -> bytes:
         values = self.values
         count = len(values)
-        if count == 1:  # most batches of a node that is not at its limit
+        if count == 1:  # This is the common case unless the node is saturated.
             value = values[0]
             if value is None:
                 return _NULL_ALONE[self.element_oid]

@@ -78,7 +78,7 @@ class Batcher(Generic[Item, Outcome]):
         if len(self._flights) < limits.flights:
             flight = loop.create_task(self._fly(), name=self._title)
             self._flights.add(flight)
-            flight.add_done_callback(self._flights.discard)  # for one that was cancelled before it began
+            flight.add_done_callback(self._flights.discard)  # It may be canceled before it starts.
         return future
 
     async def drain(self) -> None:
@@ -94,8 +94,8 @@ class Batcher(Generic[Item, Outcome]):
                 if batch:
                     await self._send(batch)
         finally:
-            # In the same breath as finding the queue empty: whoever is told of an outcome may submit again before a
-            # done callback would run, and would leave its item to a flight that has ended.
+            # Deregister as soon as the queue is empty. A caller may submit again before the done callback runs, and its
+            # item would be left to a task that has ended.
             self._flights.discard(cast("asyncio.Task[None]", asyncio.current_task()))
 
     def _next_batch(self) -> list[tuple[Item, asyncio.Future[Outcome]]]:
@@ -132,7 +132,7 @@ class Batcher(Generic[Item, Outcome]):
     async def _send(self, batch: list[tuple[Item, asyncio.Future[Outcome]]]) -> None:
         try:
             outcomes = await self._run([item for item, _ in batch])
-        except Exception as error:  # whatever it is belongs to the items, not to the flight
+        except Exception as error:  # Errors go to the callers and must not end this task.
             if len(batch) == 1 or isinstance(error, Unavailable):
                 for _, future in batch:
                     if not future.done():

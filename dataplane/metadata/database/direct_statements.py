@@ -91,7 +91,7 @@ class DirectStatements:
         try:
             return await self._rows(query, parameters)
         except (pg.InvalidSqlStatementName, pg.FeatureNotSupported):
-            # Somebody discarded what was prepared, or a migration changed a column: nothing was executed.
+            # The statement was deallocated, or a migration changed a column. Nothing ran, so a retry is safe.
             self.forget()
             return await self._rows(query, parameters)
 
@@ -115,7 +115,7 @@ class DirectStatements:
         adapt.set_pgresult(result, set_loaders=not statement.has_loaders)
         statement.has_loaders = True
         rows = adapt.load_rows(0, result.ntuples, tuple)
-        adapt.set_pgresult(None, set_loaders=False)  # a result may hold many bodies
+        adapt.set_pgresult(None, set_loaders=False)  # Free the result, which may be large.
         return rows
 
     async def _prepare(self, statement: _Statement, types: tuple[int, ...]) -> bytes:

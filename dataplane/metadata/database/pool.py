@@ -63,11 +63,11 @@ SAMPLE_IDLE_SECONDS = 60.0
 _SETTINGS = {
     **session_settings.NEEDED,
     **session_settings.PATIENT,
-    # Every statement goes by an index. Without these a plan made while a table was empty reads it whole later.
+    # Every statement uses an index. Without these settings, a plan made for an empty table would later scan all of it.
     "enable_seqscan": "off",
     "plan_cache_mode": "force_generic_plan",
     "jit": "off",
-    # Acknowledged means durable, whatever the server's default; stronger settings are left alone.
+    # An acknowledged commit must be durable, whatever the server's default. Stronger settings are left unchanged.
     "synchronous_commit": "on",
 }
 
@@ -148,7 +148,7 @@ class MetadataPool:
             self._sampling.cancel()
             await asyncio.wait([self._sampling])
             self._sampling = None
-        self._generation += 1  # what is still lent goes to the pool, which closes it
+        self._generation += 1  # Connections still in use will return to the pool, which closes them.
         await self._give_back_all()
         await self._pool.close()
 
@@ -284,7 +284,7 @@ class MetadataPool:
             except TimeoutError:
                 if connection.direct is not None:
                     connection.direct.rest()
-                connection.pgconn.finish()  # to cancel the statement would wait for the same server
+                connection.pgconn.finish()  # A cancel request would hang on the same server.
                 raise ServerSilent(f"no answer for {OBJECTION_SECONDS:g} s") from None
             _measure(metrics.DATABASE_OTHER, perf_counter() - began, objection)
             if objected:
@@ -303,7 +303,7 @@ class MetadataPool:
             try:
                 if connection.direct is not None:
                     return await both(connection.direct.rows)
-                async with connection.transaction():  # for so long a pooler lends the same session
+                async with connection.transaction():  # A pooler pins the session for a transaction.
                     await connection.execute(session_settings.SET, self._settings)
                     return await both(by_cursor)
             except psycopg.Error as error:
@@ -331,7 +331,7 @@ class MetadataPool:
     ) -> AsyncCursor[TupleRow]:
         if connection.owns_session:
             return await connection.execute(query, parameters, binary=binary)
-        async with connection.pipeline():  # one transaction, and one trip
+        async with connection.pipeline():  # This takes one transaction and one round trip.
             await connection.execute(session_settings.SET, self._settings)
             return await connection.execute(query, parameters, binary=binary)
 
@@ -397,7 +397,7 @@ class MetadataPool:
         This spares other callers the same failure. The connections are not probed, because a hung server would not
         respond.
         """
-        # One that only reads was the primary before, or is a standby behind the primary's old address.
+        # A read-only server is a demoted primary, or a standby at the primary's old address.
         if (
             is_lost(error) or isinstance(error, pg.ReadOnlySqlTransaction)
         ) and connection.generation == self._generation:
@@ -460,7 +460,7 @@ def domain_error(error: Exception) -> DomainError | None:
         case UnicodeEncodeError():
             return InvalidArgument("text", error.object, "it has characters that UTF-8 cannot encode")
         case pg.UniqueViolation() if (error.diag.constraint_name or "").endswith("_pkey"):
-            # Somebody barred the id: the orphan sweep does, before it removes what it takes for abandoned.
+            # The orphan sweep barred this blob id before removing files that appeared to be abandoned.
             return OperationAborted("the object")
         case psycopg.DataError():
             return InvalidArgument(

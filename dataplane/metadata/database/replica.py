@@ -88,7 +88,7 @@ class _Replica:
 
     def _leave_alone(self, trouble: str) -> None:
         if monotonic() < self._rests_until:
-            return  # another read met the same trouble
+            return  # A concurrent read has already started the backoff.
         self._rests_until = monotonic() + self._rest_seconds
         self._rest_seconds = _BACKOFF.next_seconds(self._rest_seconds)
         if trouble != self._trouble:
@@ -123,7 +123,7 @@ class ReplicaReads(_Replica):
                 trouble = answer
             except (DomainError, psycopg.Error) as error:
                 if isinstance(error.__cause__, psycopg.errors.QueryCanceled):
-                    raise  # it took too long, and would there too
+                    raise  # The query timed out, and would on the primary too.
                 trouble = str(error)
             self._leave_alone(trouble)
         metrics.REPLICA_READS_BY_PRIMARY.inc()

@@ -13,7 +13,7 @@ MINIMUM_SERVER_VERSION = 150000
 """The oldest supported PostgreSQL, as `server_version_num`."""
 
 NEEDED: Final[Mapping[str, str]] = {
-    # Every write locks its rows and looks at them then. In a snapshot of before the lock it would decide on old ones.
+    # Writes lock their rows and then read them. A snapshot taken before the lock would return stale rows.
     "default_transaction_isolation": "read committed",
     "standard_conforming_strings": "on",
     "array_nulls": "on",

@@ -38,8 +38,8 @@ from dataplane.metadata.models import (
     VersionPartRow,
 )
 
-# The driver splits a statement at its placeholders once and keeps that, for texts up to this length: 4,096 bytes unless
-# told otherwise, which is less than the hottest statement has. The driver has no public setting for it.
+# psycopg caches parsed statements up to this length. The default of 4,096 bytes is too short for the most frequent
+# statement, and there is no public setting.
 psycopg._queries.MAX_CACHED_STATEMENT_LENGTH = 16_384
 
 

@@ -37,11 +37,11 @@ Requests fail quickly, but the first ones after the server returns are still ser
 """
 SERVER_OPTIONS: Final[Mapping[str, str]] = {
     "connect_timeout": "5",
-    "tcp_user_timeout": "15000",  # ms: nothing of what we sent was even received
+    "tcp_user_timeout": "15000",  # Milliseconds for which sent data may remain unacknowledged.
 }
 """The default libpq options of server processes. Options in the database URL take precedence."""
 
-# Of an OperationalError: none where the connection just broke, else the server said that it is going away.
+# These SQLSTATEs mean a shutdown or a failed connection. An error has none if the connection simply broke.
 _CONNECTION_LOST = (None, "57P01", "57P02", "57P03", "08000", "08003", "08006")
 
 

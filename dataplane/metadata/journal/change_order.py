@@ -66,7 +66,7 @@ class Settling:
         self._before = None if last is None else (last, look)
         self._last = look
         if before is not None:
-            # The number of the last look was read before this one began, and after the look before it had ended.
+            # The previous sample's number was read after the sample before it ended, and before this one began.
             older, newer = before
             mark = _Mark(ChangePlace(newer.number, older.horizon_xid, newer.now), look.next_xid)
             if self._first_mark is None:
@@ -108,7 +108,7 @@ def cuts(chunks: Sequence[Chunk], after: int, last: int) -> list[Cut]:
     least_ahead = [last + 1]
     for chunk in reversed(chunks[1:]):
         least_ahead.append(min(least_ahead[-1], chunk.least_number))
-    least_ahead.reverse()  # of all chunks after the first, the second ...
+    least_ahead.reverse()  # Item i is the minimum of all chunks after chunk i.
     pages, start = [], 0
     for index, least in enumerate(least_ahead[: len(chunks)]):
         end = min(least - 1, last)

@@ -24,8 +24,8 @@ It allows for long transactions and for the server's clock being set back.
 ANY_TIME: Final = "created > '-infinity'::timestamptz"
 """The placeholder condition that `made_since` replaces with time bounds."""
 
-# The snapshot is older than the look at the processes: whatever has a lower id than both has ended, and each statement
-# after this one sees what it did. Processes tell the low half of their transaction's id only.
+# The snapshot is taken before pg_stat_activity is read. Transactions below both bounds have ended and are visible to
+# later statements. Backends report only the low 32 bits of their transaction id.
 _HORIZON = """
     SELECT least(next, min(next - behind)) FROM (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint AS next) s
     LEFT JOIN LATERAL (
@@ -56,7 +56,7 @@ def epoch_of(table: str) -> str:
 
 def look_at(table: str, sequence: str) -> str:
     """Return the query that samples the server's state for a reader that follows `table` by sequence number."""
-    # A snapshot ends behind the last transaction that has completed: younger ones may be running already.
+    # A snapshot's xmax follows the last completed transaction, so newer ones may already be running.
     return f"""
         SELECT greatest(next, max(xid) + 1), least(next, min(xid)),
             coalesce(pg_sequence_last_value('{sequence}'::regclass), 0), now(), {epoch_of(table)}
@@ -91,7 +91,7 @@ def made_since(query: Statement, since: datetime | None, now: datetime | None, *
     contain rows if the server's clock was once ahead, so use it only if missing some rows is acceptable.
     """
     bounds = []
-    if since is not None and now is not None and since <= now:  # else the clock was set back
+    if since is not None and now is not None and since <= now:  # Otherwise the clock was set back.
         bounds.append(f"created >= '{_hour(since - SLACK)}'::timestamptz")
     if until_now and now is not None:
         bounds.append(f"created < '{_hour(now + 2 * SLACK)}'::timestamptz")

@@ -142,7 +142,7 @@ async def _add(connection: Connection, period: Period) -> None:
                 )
             )
     except pg.CheckViolation:
-        # The rest has rows of that period already (nobody made it in time): they stay there, and so does the period.
+        # The default partition already has rows of this period, so it continues to hold the whole period.
         await connection.execute(sql.SQL("DROP TABLE {}").format(name))
 
 

@@ -75,7 +75,7 @@ def begin_of(names: Iterable[str], in_rest: datetime | None) -> datetime | None:
     created, the first partition may begin in the future.
     """
     first = min((period.begin for name in names if (period := period_named(name))), default=None)
-    if first is None or in_rest is None or in_rest < first - _DAY:  # what lies between may have been dropped
+    if first is None or in_rest is None or in_rest < first - _DAY:  # Rows in between may have been dropped.
         return first
     return min(first, in_rest)
 

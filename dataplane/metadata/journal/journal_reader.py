@@ -84,7 +84,7 @@ class JournalReader:
             found = await self._pool.read(POSITION, {"name": self._name})
         [(xid, number, created, now, horizon)] = found
         after = Place(xid, number, created)
-        # The horizon is a place too: it stands before all rows of the oldest running transaction.
+        # As a position, the horizon precedes all rows of the oldest running transaction.
         return Stretch(after, after if horizon == xid else Place(horizon, 0, now))
 
     async def first_page(self, stretch: Stretch, *, limit: int) -> Stretch:
@@ -112,7 +112,7 @@ class JournalReader:
         """
 
         async def change(connection: Connection) -> bool:
-            # First: who takes over a restored journal locks places before rows.
+            # Update the cursor first, because renumbering a restored journal locks cursors before rows.
             moved = await connection.execute(
                 MOVE, {**bounds(page), "last_created": page.last.created, "name": self._name}
             )

@@ -60,7 +60,7 @@ class OpenWriters:
         now = self._clock.monotonic()
         if xid != self._oldest:
             self._oldest, self._seen_at = xid, now
-        if seconds is None:  # another user's, and this one may not read when it began
+        if seconds is None:  # The start time of another user's transaction is hidden.
             seconds = now - self._seen_at
         readers.held_seconds.set(seconds)
         if seconds < self._long_seconds or xid == self._reported:
@@ -71,7 +71,7 @@ class OpenWriters:
             readers.database,
             readers.waiting,
             extra={
-                "session_pid": pid,  # `pid` is this process's own in every line
+                "session_pid": pid,  # Log lines already use `pid` for this process.
                 "seconds": round(seconds),
                 "user": user,
                 "application": application or "",

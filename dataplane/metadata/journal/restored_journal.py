@@ -39,10 +39,10 @@ POSITION_IS_AHEAD = statement(
     f"SELECT EXISTS (SELECT FROM {JOURNAL_CURSOR} WHERE position_xid > pg_snapshot_xmax(pg_current_snapshot()))"
 )
 
-# Reads an index of each partition: asked once by each process.
+# This reads an index of every partition, so each process runs it only once.
 ROW_IS_AHEAD = statement(f"SELECT EXISTS (SELECT FROM {JOURNAL} WHERE xid > pg_snapshot_xmax(pg_current_snapshot()))")
 
-# Readers first: a roll-up holds its position and then reads the journal.
+# Lock the readers first, because a roll-up locks its position and then reads the journal.
 HOLD_READERS = statement(f"SELECT FROM {JOURNAL_CURSOR} ORDER BY name FOR UPDATE")
 HOLD_JOURNAL = f"LOCK TABLE {JOURNAL} IN ACCESS EXCLUSIVE MODE"
 
@@ -78,7 +78,8 @@ NUMBER_AGAIN = (
     f"DROP TABLE {_KEPT}",
 )
 
-# The rows that were kept have this transaction's id: all of them are behind usage, and before everybody else.
+# The retained rows have this transaction's id. The usage reader is placed after them, and all other readers before
+# them.
 MOVE_READERS = statement(
     f"""
     INSERT INTO {JOURNAL_CURSOR} (name, position_xid, position_id, position_created)

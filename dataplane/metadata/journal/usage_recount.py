@@ -54,7 +54,7 @@ DIFFERENCE = statement(
     """
 )
 
-# Nothing where another has counted this bucket since.
+# This does nothing if another process has counted the bucket in the meantime.
 CORRECT = statement(
     f"""
     WITH counted AS (

@@ -44,8 +44,7 @@ READ = statement(
 
 SINCE = statement(f"SELECT position_created, now() FROM {JOURNAL_CURSOR} WHERE name = 'usage'")
 
-# To the moment: the roll-up, what the journal says since, the parts that wait to become objects, and the entries of
-# shared SQLite files.
+# Current usage is the sum of the roll-up, later journal rows, the parts of open uploads and PersonalDB entries.
 HELD = statement(
     f"""
     SELECT coalesce(sum(held.versions), 0)::bigint, coalesce(sum(held.bytes), 0)::bigint FROM (

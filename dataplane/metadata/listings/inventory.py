@@ -60,7 +60,7 @@ def _stretch(kind: str, keys: str, order: str) -> str:
 _REST_OF_KEY = "key = %(key)s::text AND id < %(below_id)s::bigint"
 _KEYS_BEYOND = "key >= %(start)s::text AND key < %(stop)s::text"
 
-# Current and past versions in one statement: a version that changes from one to the other is in the page either way.
+# One statement reads current and noncurrent versions, so a version that changes between the two is not missed.
 PAGE_OF_VERSIONS = f"""
     (
         SELECT id, key FROM (

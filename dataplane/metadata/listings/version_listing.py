@@ -49,7 +49,7 @@ _GREATEST_ID = 2**63 - 1
 
 _KEYS = "key >= %(start)s::text AND key < %(stop)s::text"
 
-# One statement: a version that changes from the one to the other is in the page either way, and once.
+# One statement reads both streams, so a version that moves between them is listed exactly once.
 LIST_VERSIONS = statement(
     f"""
     SELECT {_LISTED}, 0 FROM (
@@ -79,7 +79,7 @@ LIST_VERSION_ENTRIES = statement(
 
 _OLDER = "key = %(key)s::text AND id < %(below_id)s::bigint AND created < %(before)s::timestamptz"
 
-# What was current when the marker was given may be past now, and the other way round.
+# Versions may have become current or noncurrent since the marker was issued.
 REST_OF_KEY = statement(
     f"""
     SELECT {_LISTED} FROM (

@@ -64,7 +64,7 @@ class ObjectVersionRow(AttributeColumns, ChecksumColumns):
             models.UniqueConstraint(
                 fields=["bucket_id", "key"], condition=Q(is_current=True), name="object_version_current"
             ),
-            # A current null version needs no entry here: the constraint above finds it and keeps it single.
+            # A current null version needs no entry here, because the constraint above indexes it and makes it unique.
             models.UniqueConstraint(
                 fields=["bucket_id", "key", "version_id"],
                 condition=~Q(version_id="") | Q(is_current=False),

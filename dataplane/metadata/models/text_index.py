@@ -73,7 +73,7 @@ class IndexDocumentRow(models.Model):
 
     class Meta:
         db_table = "index_document"
-        # One more is over `words`: see the migration.
+        # The migration adds another index, on `words`.
         indexes = [
             models.Index("index_id", "generation", models.F("written").desc(), "key", name="index_document_newest"),
             models.Index(

@@ -26,7 +26,7 @@ CHANGE_SHARDS = statement(
     """
 )
 
-# Where the id was barred since the statement before looked, the conflict is an error, and undoes that one too.
+# If the id was barred after the previous statement checked it, the conflict rolls back both statements.
 KEEP_OLD_SHARDS = statement(
     f"""
     WITH old AS (

@@ -20,7 +20,7 @@ LIVING_BLOB = statement(
     f"SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs > 0"
 )
 
-# Whoever moved a shard meanwhile, coded the blob anew, or gave the last reference back, wins.
+# This does nothing if the blob was moved, re-encoded or released in the meantime.
 MOVE_SHARDS = statement(
     f"""
     UPDATE {BLOB} SET stores = %(new)s::bigint[]::smallint[]
@@ -29,7 +29,7 @@ MOVE_SHARDS = statement(
     """
 )
 
-# The last row of a page comes along whatever its stores are: it is where the next one begins.
+# The last row of a page is always returned, because the next page starts after it.
 BLOBS_ON = statement(
     f"""
     WITH page AS (

@@ -15,13 +15,14 @@ from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SEAL_BYTES, SHARD_HEADER
 from dataplane.metadata.database.tables import BLOB, TASK, statement
 from dataplane.metadata.tasks.kinds import TaskKind
 
-# As `Stripes.shard_bytes`, to a byte for each segment.
+# This matches `Stripes.shard_bytes` to within one byte per segment.
 _SEGMENTS = "ceil(b.size::float8 / b.segment_bytes)"
 _SHARD_BYTES = f"""
     ({SHARD_HEADER_BYTES} + {FRAME_HEAD_BYTES} * {_SEGMENTS} + ceil((b.size + {SEAL_BYTES} * {_SEGMENTS}) / b.k))
 """
 
-# One row for each shard; the first of a blob counts for the blob. `spare`: how many more shards it can lose.
+# The subquery has one row per shard, and blobs are counted by their first shard. `spare` is the number of further
+# shards that a blob can lose.
 HELD = statement(
     f"""
     SELECT store, m, spare, count(*), sum(shard_bytes)::bigint, count(*) FILTER (WHERE shard = 1)
@@ -56,7 +57,7 @@ WAITING = statement(
     """
 )
 
-# A blob that also lost a store is degraded already; what it can still lose is less than the count of stores says.
+# A blob on a lost store is already counted as degraded, but its queued repairs further reduce its spare shards.
 SHORT_BY_REPAIRS = statement(
     f"""
     SELECT

@@ -37,7 +37,7 @@ NEXT_BLOBS = statement(
     """
 )
 
-# A row that was coded anew keeps its id taken; no write can ever name files by that id again.
+# A re-encoded blob still occupies its original id, so no write can use that id for files again.
 BAR_BLOBS = statement(
     f"""
     WITH barred AS (

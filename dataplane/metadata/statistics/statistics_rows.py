@@ -74,7 +74,7 @@ _ADD_UP = f"""
         latencies = {_SUM_OF_BOTH}
     """
 
-# In the order of the key, as all who write several rows: they wait for each other, and never in a circle.
+# All multi-row writers use key order, which prevents deadlocks.
 ADD = statement(
     f"""
     INSERT INTO {STATISTICS} AS s
@@ -91,7 +91,7 @@ ADD = statement(
 
 CHANGED = statement(f"SELECT 1 FROM {JOURNAL_CURSOR} WHERE name = 'usage' AND updated >= %(since)s::timestamptz")
 
-# What changed since `since`, or since the region was last measured where that is not known.
+# This measures the buckets that changed since `since` or the region's last measurement, whichever is later.
 MEASURE_STORED = statement(
     f"""
     WITH last AS (

@@ -38,8 +38,8 @@ BACKEND_PID = statement("SELECT pg_backend_pid()")
 
 TRY_LOCK = statement("SELECT pg_try_advisory_xact_lock(hashtextextended(%(lock)s::text, 0))")
 
-# No row comes back while somebody else holds the lease. Tokens only grow, also past a release: the row stays.
-# What is set is computed when the row is locked, after any wait for it; what is inserted, before.
+# This returns no row while the lease is held. The row survives a release, so tokens only increase. Updated values are
+# computed after the row is locked, and inserted values before.
 ACQUIRE = statement(
     f"""
     INSERT INTO {LEASE} AS l (name, holder, token, expires)
@@ -112,7 +112,7 @@ class LeaseRows:
         return None if text is None else json.loads(text)
 
     async def close(self) -> None:
-        # Django keeps a connection a thread: it has to be looked up there.
+        # Django connections are per thread, so this one must be closed in its own thread.
         await asyncio.get_running_loop().run_in_executor(self._thread, self._disconnect)
         self._thread.shutdown()
 
@@ -129,7 +129,7 @@ class LeaseRows:
         try:
             return work()
         except Error as error:
-            # A lock that could not be given back goes with its connection.
+            # Closing the connection frees any lock that could not be released.
             connection.close()
             raise MetadataUnavailable(str(error)) from error
 
@@ -139,7 +139,7 @@ class LeaseRows:
                 grace_seconds = 0.0 if alone else STUCK_LOCK_SECONDS
                 token = self._value(ACQUIRE, {**parameters, "grace_seconds": grace_seconds})
         except OperationalError as error:
-            # The holder is just writing under it.
+            # The holder is currently writing under the lease.
             if getattr(error.__cause__, "sqlstate", None) == _LOCK_NOT_AVAILABLE:
                 return None
             raise

@@ -16,7 +16,7 @@ from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.database.tables import TASK, Statement, statement
 from dataplane.metadata.tasks.task_enqueue import insert_tasks
 
-# A wait that began keeps its beginning; one that was still to come ends now.
+# A task that is already due keeps its due time. Any other becomes due now.
 REVIVE = statement(
     f"""
     UPDATE {TASK} t SET dead = false, holder = NULL, last_error = NULL, forgiven = attempts, due = least(due, now())
@@ -28,7 +28,7 @@ REVIVE = statement(
     """
 )
 
-# The same work was enqueued again since it died: that task takes on what the dead one knew.
+# The dead task's work has been enqueued again, so its payload is merged into the live task.
 MERGE = statement(
     f"""
     WITH gone AS (
@@ -64,7 +64,7 @@ class RegionalTasks:
         try:
             revived = self._change(REVIVE, {"id": task_id})
         except IntegrityError:
-            revived = None  # enqueued again in this very moment
+            revived = None  # It was enqueued again concurrently.
         return revived if revived is not None else self._change(MERGE, {"id": task_id})
 
     def add(self, kind: str, payload: Mapping[str, Any], key: str) -> None:

@@ -16,7 +16,7 @@ from dataplane.metadata.database.arrays import Int8Array, PgArray, TextArray
 from dataplane.metadata.database.tables import TASK, columns, statement
 from dataplane.metadata.models import TaskRow
 
-if TYPE_CHECKING:  # the control plane inserts tasks without a pool
+if TYPE_CHECKING:  # The control plane inserts tasks without a pool.
     from dataplane.metadata.database.pool import Connection
 
 ROWS_AT_ONCE = 1000

@@ -71,7 +71,7 @@ KINDS_WITH_TASKS = statement(
 
 CLAIM = _claim("%(limit)s::bigint")
 
-# Where a kind is bounded across all processes, its claims go one after the other, each with a look at the others'.
+# Claims of a kind with a global limit are serialized, so that each one sees the others.
 ALONE = statement("SELECT pg_advisory_xact_lock(hashtextextended('task:' || %(kind)s::text, 0))")
 
 CLAIM_UP_TO = _claim(
@@ -87,7 +87,7 @@ _HELD = "id = %(id)s::bigint AND attempts = %(attempts)s::bigint AND NOT dead"
 
 COMPLETE = statement(f"DELETE FROM {TASK} WHERE {_HELD} AND changed = %(changed)s::bigint")
 
-# It was enqueued again while it ran: what that was about may not have been seen.
+# The task was enqueued again while it ran, so that run may have missed the new work.
 RUN_AGAIN = statement(
     f"""
     UPDATE {TASK} SET holder = NULL, last_error = NULL, due = now(), forgiven = attempts
@@ -95,8 +95,7 @@ RUN_AGAIN = statement(
     """
 )
 
-# One that was enqueued again while it ran does not die of that run, and keeps the priority
-# that it was given then.
+# A task that was enqueued again while it ran is not marked dead, and keeps its current priority.
 FAIL = statement(
     f"""
     UPDATE {TASK} SET holder = NULL, last_error = %(error)s::text,
@@ -233,7 +232,7 @@ class TaskRows:
         Return False if the task was lost, because another worker claimed it or an operator discarded it.
         """
         parameters = {"id": task.id, "attempts": task.attempts, "changed": task.changed}
-        # Two statements, since each sees a change that comes before it: one of both finds the row unless it was lost.
+        # Each statement sees the changes before it, so one of the two matches the row unless the task was lost.
         return await self._pool.execute(COMPLETE, parameters) > 0 or await self._pool.execute(RUN_AGAIN, parameters) > 0
 
     async def fail(
@@ -247,7 +246,7 @@ class TaskRows:
             "id": task.id,
             "attempts": task.attempts,
             "changed": task.changed,
-            # What an exception says may hold anything; a text column holds no NUL.
+            # An exception message may contain NUL, which a text column cannot store.
             "error": error.replace("\0", "\\0"),
             "retry_seconds": retry_seconds,
             "priority": priority,

@@ -34,7 +34,7 @@ MAX_WAITING: Final = 1024
 _NAMED = "bucket_id = %(bucket_id)s::bigint AND name = %(name)s::text"
 _HELD = f"{_NAMED} AND token = %(token)s::bigint AND expires > clock_timestamp()"
 _END = "clock_timestamp() + make_interval(secs => %(ttl_seconds)s::float8)"
-# Keys have positive seeds: a key and a lease of one name do not share a lock.
+# Object keys use positive seeds, so a key and a lease with the same name do not share a lock.
 _LOCK = "hashtextextended(%(name)s::text, -(%(bucket_id)s::bigint))"
 
 LOCK_LEASE = statement(f"SELECT pg_advisory_xact_lock({_LOCK})")
@@ -141,7 +141,7 @@ class UserLeases:
             await connection.execute(FORGET, {"kept_seconds": KEPT_SECONDS, "limit": FORGOTTEN})
             return UserLease(name, *taken)
 
-        # Most who ask are told that somebody has it, without a lock that writes under the lease would wait for.
+        # Most requests find the lease held. Check that first, without a lock that would block fenced writes.
         last = await self._pool.read(LAST_HOLDER, parameters)
         if last and (same := _same(name, attempt, last[0])) is not None:
             return same

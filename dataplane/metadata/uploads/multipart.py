@@ -99,7 +99,7 @@ FINISHED_UPLOAD = statement(
     """
 )
 
-# The upload's row is locked: nobody changes its parts, so `old` is what the upsert replaces.
+# The upload's row is locked, so its parts cannot change and `old` is the row that the upsert replaces.
 PUT_PART = statement(
     f"""
     WITH old AS MATERIALIZED (
@@ -168,7 +168,7 @@ FINISH_UPLOAD = statement(
 
 DROP_UPLOAD = statement(f"DELETE FROM {UPLOAD} WHERE id = %(upload_row_id)s::bigint")
 
-# `now()`, since no index can be asked for what a moving clock says: all that is remembered would be read each time.
+# Unlike the volatile `clock_timestamp()`, `now()` can be used in an index condition.
 FORGET_FINISHED = statement(
     f"""
     DELETE FROM {UPLOAD} WHERE id = ANY (ARRAY(
@@ -297,7 +297,7 @@ async def complete_upload(
     await require_guards(connection, held.bucket_id, held.current, conditions)
     require(held, conditions)
     await require_unreferenced(connection, held, new)
-    # A lease alone says nothing of the object that is replaced.
+    # A lease fence alone sets no condition on the object that is replaced.
     if WriteConditions.__bool__(conditions) and held.current is not None and held.current.created > begun:
         raise ChangedSince(key, "If-Match" if conditions.if_match is not None else "If-None-Match")
     new = retained(new, held.default_retention, held.now, conditions)

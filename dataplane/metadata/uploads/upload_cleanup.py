@@ -17,7 +17,7 @@ from dataplane.metadata.tasks.lease_guard import Lease, write_under
 from dataplane.metadata.uploads.multipart import DROP_UPLOAD, FORGET_FINISHED
 from dataplane.metadata.versions.blob_refs import RELEASE_UPLOAD_PARTS
 
-# `now()`, since no index can be asked for what a moving clock says: every upload in progress would be read each time.
+# Unlike the volatile `clock_timestamp()`, `now()` can be used in an index condition.
 OLD_UPLOADS = statement(
     f"""
     SELECT id, created FROM {UPLOAD}
@@ -39,7 +39,7 @@ UPLOADS_OF_RETIRED = statement(
 
 HOLD_OPEN = statement(f"SELECT FROM {UPLOAD} WHERE id = %(upload_row_id)s::bigint AND completed IS NULL FOR UPDATE")
 
-# After the upload's row was locked, so that a part that was just being put is seen.
+# This runs after the upload's row is locked, so that it sees a part that was being stored.
 RECENT_PART = statement(
     f"""
     SELECT FROM {UPLOAD_PART}

@@ -105,7 +105,7 @@ SHARE_BLOBS = statement(
     """
 )
 
-# Copies that take and give the same blobs, each the other way round, would wait for each other.
+# Lock in id order. Otherwise two copies that each reference the blobs that the other releases would deadlock.
 HOLD_BLOBS = statement(
     f"""
     SELECT FROM {BLOB}
@@ -147,7 +147,7 @@ RELEASE_UPLOAD_PARTS = statement(
 )
 
 
-# Who claims or postpones the same at this moment is passed over: a claim is too late to stop, and once is enough.
+# Locked tasks are skipped. They are either being claimed, which is too late to stop, or already being postponed.
 POSTPONE_REMOVAL = statement(
     f"""
     UPDATE {TASK} SET due = now() WHERE id = ANY (ARRAY(

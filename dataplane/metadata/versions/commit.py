@@ -90,7 +90,7 @@ _FRESH_TYPES = {
     "body": "bytea",
 }
 
-# The insert reads `room`, and `room` counts the others: the old current row has stepped back before the new one comes.
+# The insert depends on `room`, which counts the other CTEs, so the old current row is removed or demoted first.
 WRITE_VERSION = statement(
     f"""
     WITH gone AS (
@@ -238,7 +238,7 @@ async def commit_version(
     await require_unreferenced(connection, held, new)
     new = retained(new, held.default_retention, held.now, conditions)
     placing = place(held, _JOURNAL_KINDS[new.kind], content_columns(new), conditions)
-    # Before anything is given back: a copy onto itself replaces what it shares.
+    # Add references before releasing any, because a copy onto itself shares the blobs of the version it replaces.
     await _refer(connection, new, placing.removed)
     row_id = await write(connection, held, placing)
     if new.parts:

@@ -31,7 +31,7 @@ def require_match(conditions: WriteConditions, *, etag: str, created: datetime |
     if conditions.if_match is not None and conditions.if_match not in (ANY_ETAG, etag):
         raise PreconditionFailed("If-Match")
     expected = conditions.if_match_last_modified
-    # The caller knows whole seconds: more is never sent over HTTP.
+    # HTTP dates have a resolution of one second.
     if expected is not None and (created is None or created.replace(microsecond=0) != expected.replace(microsecond=0)):
         raise PreconditionFailed("x-amz-if-match-last-modified-time")
     if conditions.if_match_size is not None and conditions.if_match_size != size:

@@ -39,8 +39,8 @@ _SEEN_FIELDS = (
     "storage_class",
 )
 
-# Older releases left the delete markers of lifecycle rules without a status, and no task will ever copy those. A marker
-# without a status therefore waits only while its key has a task, or while it is so new that the task may be to come.
+# Older releases set no status on lifecycle delete markers, which are never replicated. A marker without a status
+# therefore counts as pending only while its key has a task, or while it is new enough to still get one.
 _UNREPLICATED = f"""
     CASE
         WHEN v.replication IS NOT NULL
@@ -129,7 +129,7 @@ class ExpiryRows:
         """
 
         async def work(connection: Connection) -> list[Outcome]:
-            # In the order in which batches of puts take them; each is taken again by `hold_key`, which costs nothing.
+            # Lock the keys in the same order as batched puts do. Locking each one again later costs nothing.
             keys = [change.seen.key for change in changes]
             locks = {"bucket_id": Int8Array([bucket.id] * len(keys)), "key": TextArray(keys)}
             await connection.execute(LOCK_KEYS, locks)

@@ -85,7 +85,7 @@ async def keep_put(connection: Connection, new: NewVersion, conditions: WriteCon
         "key": new.key,
     }
     if not (await connection.execute(KEEP_PUT, kept)).rowcount:
-        raise RacedError  # another key's put with the same token was faster: it will be found
+        raise RacedError  # A put of another key stored this token first. The retry will find it.
     await connection.execute(FORGET_PUTS, {"older_than_seconds": TOKEN_SECONDS, "limit": TOKENS_FORGOTTEN})
 
 

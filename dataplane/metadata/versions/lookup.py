@@ -39,7 +39,7 @@ class Lookup:
 _WITHOUT_BODY = VERSION_FIELDS[:-1]
 assert VERSION_FIELDS[-1] == "body"
 
-# LIMIT 1 inside LATERAL: the planner can then only probe the index once an item, whatever its statistics say.
+# LIMIT 1 inside LATERAL forces one index probe per item, regardless of the planner's statistics.
 _BLOB = f"""
     LEFT JOIN LATERAL (
         SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = v.blob_id LIMIT 1
@@ -98,7 +98,7 @@ def _null_version_among(rows: str) -> str:
         """
 
 
-# One statement: between two the null version may be replaced, and be found by neither.
+# This must be one statement. With two, the null version could change in between and be found by neither.
 IS_NULL_VERSION = f"id = coalesce(({_null_version_among('is_current')}), ({_null_version_among(INDEXED_BY_ID)}))"
 NULL_VERSION_OF_KEY = statement(version_query(IS_NULL_VERSION))
 
@@ -171,7 +171,7 @@ async def _with_parts(
     ]
     if not places:
         return complete
-    # Several lookups of one batch may have found the same version; its parts are asked for once.
+    # Several lookups in a batch may have found the same version. Its parts are read once.
     row_ids = sorted({found.row_id for place in places if (found := versions[place]) is not None})
     parts: defaultdict[int, list[PartRecord]] = defaultdict(list)
     for row_id, *row in await pool.read(PARTS, {"version_row_ids": Int8Array(row_ids)}, timed_as=DATABASE_LOOKUP):

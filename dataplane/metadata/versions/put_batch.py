@@ -117,7 +117,7 @@ def is_plain(new: NewVersion) -> bool:
 
 async def put_batch(pool: MetadataPool, batch: Sequence[NewVersion]) -> list[Committed | Refusal]:
     """Commit a batch of puts and return one outcome for each, in order. Each bucket and key must be unique."""
-    # Every writer takes row locks in this order; two batches cannot wait for each other then.
+    # Every writer locks rows in this order, so batches cannot deadlock.
     order = sorted(range(len(batch)), key=lambda place: identity(batch[place]))
     items = [batch[place] for place in order]
     query, parameters = (

@@ -51,7 +51,7 @@ _TYPES = ITEM_TYPES | {
 
 _ITEMS = "unnest(%(bucket_id)s::bigint[], %(key)s::text[]) WITH ORDINALITY AS i (bucket_id, key, place)"
 
-# In the order of the locks, whatever the order of the keys: two batches cannot wait for each other then.
+# Locks are taken in the order of their ids, not of the keys, so batches cannot deadlock.
 LOCK_KEYS = statement(
     f"""
     SELECT pg_advisory_xact_lock(id)
@@ -79,7 +79,7 @@ CURRENT_ROWS = statement(
     """
 )
 
-# The insert reads `room`, which counts `demoted`: the old current rows have stepped back before the new ones come.
+# The insert depends on `room`, which counts `demoted`, so the old current rows are demoted first.
 PUT_VERSIONS = statement(
     f"""
     WITH demoted AS (

@@ -26,9 +26,9 @@ from dataplane.metadata.versions.key_lock import HeldKey, HeldRow, hold_key
 from dataplane.metadata.versions.version_ids import is_well_formed
 from dataplane.telemetry.metrics import DATABASE_DELETE
 
-# `found` locks the newest state of each row; what it replaced may be younger than the snapshot that the rest reads by.
-# A row that the snapshot has and `found` does not went while this waited for it. A transaction may have put another one
-# in its place, and then the delete comes after that.
+# `found` locks the latest state of each row, which may be newer than the statement's snapshot. A row that is in the
+# snapshot but not in `found` was removed during the lock wait. Another row may have replaced it, so that delete falls
+# back to its own transaction.
 DELETE_ROWS = statement(
     f"""
     WITH state AS MATERIALIZED (

@@ -21,7 +21,7 @@ from dataplane.metadata.versions.key_lock import HeldKey, HeldRow, hold_key
 from dataplane.metadata.versions.rows import json_or_none
 from dataplane.metadata.versions.seal_column import seal_fields
 
-# The move reads `room`, and `room` counts what is gone: the key is free before it is taken.
+# The move depends on `room`, which counts `gone`, so the destination key is freed first.
 MOVE = statement(
     f"""
     WITH gone AS (
@@ -68,7 +68,7 @@ async def was_renamed(pool: MetadataPool, bucket: BucketRecord, token: str, requ
 async def rename(connection: Connection, bucket: BucketRecord, wanted: Rename) -> None:
     """Rename an object in the caller's transaction. Raises the errors listed for `MetadataStore.rename`."""
     source = wanted.source
-    # In the order in which every writer takes locks.
+    # Lock the keys in a fixed order, so that two renames cannot deadlock.
     held = {key: await hold_key(connection, bucket, key) for key in sorted({source.key, wanted.key})}
     if held[source.key].versioning is not Versioning.UNVERSIONED:
         raise VersioningUnwanted(bucket.name)
@@ -95,7 +95,7 @@ async def _is_done(connection: Connection, bucket: BucketRecord, wanted: Rename)
         return False
     found = await (await connection.execute(REQUEST_OF_TOKEN, parameters, binary=True)).fetchone()
     if found is None:
-        raise RacedError  # forgotten just now
+        raise RacedError  # The token was just pruned.
     return _is_same(found[0], wanted.token, wanted.request)
 
 
@@ -126,6 +126,6 @@ async def _move(connection: Connection, wanted: Rename, row: HeldRow, replaced: 
     try:
         await connection.execute(MOVE, parameters)
     except pg.UniqueViolation:
-        raise RacedError from None  # a plain put, which takes no lock of the key, was faster
+        raise RacedError from None  # A batched put, which does not lock the key, came first.
     if replaced is not None:
         await release_content(connection, [replaced])

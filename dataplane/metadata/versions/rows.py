@@ -195,7 +195,7 @@ def read_headers(content_type: str | None, others: Mapping[str, str] | None) -> 
 def read_checksum(algorithm: str | None, value: str | None, kind: str | None) -> Checksum | None:
     if algorithm is None:
         return None
-    # No value: that of an object whose parts tell it, to who has their key.
+    # A NULL value must be derived from the parts' checksums, which requires the object's key.
     value = SEALED_VALUE if value is None else value
     return Checksum(ChecksumAlgorithm(algorithm), value, ChecksumType(kind) if kind else ChecksumType.FULL_OBJECT)
 

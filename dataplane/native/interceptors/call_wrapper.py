@@ -31,7 +31,7 @@ class NativeInterceptor(grpc.aio.ServerInterceptor):  # type: ignore[type-arg]
         handler_call_details: grpc.HandlerCallDetails,
     ) -> Handler:
         handler = await continuation(handler_call_details)
-        if handler is None:  # an unknown method: grpc answers UNIMPLEMENTED
+        if handler is None:  # gRPC responds to an unknown method with UNIMPLEMENTED.
             return None
         method = str(handler_call_details.method)
         codecs = (forgiving(deserializer_of(handler.request_deserializer)), serializer_of(handler.response_serializer))
@@ -61,7 +61,7 @@ def _one(
 
 
 def _many(behaviour: Callable[[Any, Any], Any], method: str, check: Callable[[Any], Any]) -> Callable[[Any, Any], Any]:
-    if inspect.iscoroutinefunction(behaviour):  # writes with context.write()
+    if inspect.iscoroutinefunction(behaviour):  # It streams with context.write().
         return _one(behaviour, method, check)
 
     async def call(request: Any, context: Any) -> AsyncIterator[Any]:

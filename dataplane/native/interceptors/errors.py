@@ -27,7 +27,7 @@ async def answer_error(error: Exception, method: str, context: Any) -> None:
         trailers = ((REQUEST_ID_KEY, made), (ERROR_NAME_KEY, type(error).__name__))
         await context.abort(status_of(error), str(error)[:MAX_DETAIL_CHARACTERS], trailers)
     elif name_of(context.code()) == _UNIMPLEMENTED.name:
-        # Of a protocol that is not ours we serve a part; the generated code has set this for the rest.
+        # Third-party services are only partly implemented. The generated code sets this status for the other methods.
         await context.abort(_UNIMPLEMENTED, f"{method} is not served.", ((REQUEST_ID_KEY, made),))
     else:
         logger.error("gRPC call failed", exc_info=error, extra={"method": method, "request_id": made})

@@ -28,7 +28,7 @@ class BucketServicer(buckets_pb2_grpc.BucketServiceServicer):
                     await self._authorizer.check(Wanted(caller, "PutBucketVersioning", request.name))
                     await self._objects.set_versioning(bucket, Versioning.ENABLED)
                 except BaseException:
-                    await admitted.discard_bucket(bucket)  # the caller gets all it asked for, or nothing
+                    await admitted.discard_bucket(bucket)  # Roll back, so that the call is all or nothing.
                     raise
             return _message(bucket, versioning=request.versioning)
 

@@ -74,7 +74,8 @@ class LeaseServicer(leases_pb2_grpc.LeaseServiceServicer):
         if "\0" in request.prefix:
             raise InvalidArgument("prefix", request.prefix[:100], "no name has a NUL character")
         caller = await self._callers.caller(context)
-        # As a listing of keys; that one would let callers in who may see some of them only, and leave out the others.
+        # This needs the right to list keys. ListObjectsV2 is not used, because it also admits callers who may see only
+        # some keys.
         wanted = Wanted(
             caller, "ListenNotification", request.bucket, query={"prefix": request.prefix}, logged_as="REST.GET.LEASES"
         )
@@ -95,7 +96,7 @@ class LeaseServicer(leases_pb2_grpc.LeaseServiceServicer):
 
 
 def _ttl_of(seconds: float) -> float:
-    if not SHORTEST_SECONDS <= seconds <= LONGEST_SECONDS:  # nor is NaN
+    if not SHORTEST_SECONDS <= seconds <= LONGEST_SECONDS:  # This also rejects NaN.
         reason = f"a lease is for {SHORTEST_SECONDS:g} to {LONGEST_SECONDS:g} seconds, and can be renewed"
         raise InvalidArgument("ttl_seconds", seconds, reason)
     return seconds

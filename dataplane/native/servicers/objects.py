@@ -54,7 +54,7 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
             await admitted.hold_for_write(body.length)
             try:
                 result = await self._objects.put(admitted.bucket, header.key, body, attributes, guards)
-            except PutBefore as done:  # another try was faster
+            except PutBefore as done:  # A concurrent attempt finished first.
                 return values.put_message(done.former, await change_of(admitted))
             return values.put_message(result, await change_of(admitted))
 
@@ -132,7 +132,7 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
             start, stop = values.span_of(request.offset, request.length, version.size)
             first = messages.GetObjectResponse()
             values.describe_object(first.object, request.bucket, version)
-            write_last = getattr(context, "write_last", context.write)  # of our own server
+            write_last = getattr(context, "write_last", context.write)  # Only Anvil's server has it.
             if version.inline is not None and stop - start <= values.MAX_PIECE_BYTES:
                 data = self._objects.inline_bytes(version)[start:stop]
                 await admitted.sending(stop - start)
@@ -154,7 +154,7 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
                         await admitted.sending(len(part))
                         await (context.write if left else write_last)(long_message(rest, _DATA, part))
                         rest = b""
-                    del piece, part  # as `ObjectStore.read` asks
+                    del piece, part  # Free the buffers before the next read.
 
     async def ListObjects(self, request: messages.ListObjectsRequest, context: Any) -> messages.ListObjectsResponse:
         caller = await self._callers.caller(context)

@@ -123,7 +123,7 @@ class PermissionsServicer(service.PermissionsServiceServicer):
                 looked_up_at=at,
                 subject=resolved,
                 excluded_subjects=[_resolved(each, Answer(True)) for each in found.excluded],
-                # The names of before, which older clients read.
+                # Older clients read these deprecated fields.
                 subject_object_id=found.id,
                 excluded_subject_ids=found.excluded,
                 permissionship=resolved.permissionship,

@@ -49,7 +49,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
             try:
                 place = await self._append(caller, bucket, request.stream, request.data, guards)
                 return messages.AppendRecordResponse(offset=place.offset)
-            except PutBefore as done:  # another try was faster
+            except PutBefore as done:  # A concurrent attempt finished first.
                 former = done.former
         there = place_of(former.key or "")
         if there is None:
@@ -223,7 +223,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
     async def _record(self, admitted: Admitted, stored: Stored) -> messages.Record:
         try:
             version = await admitted.find_object(stored.key, content=True)
-        except NoSuchKey:  # the stream is being sealed: there will be a better answer
+        except NoSuchKey:  # The stream is being sealed, so the client should retry.
             raise OperationAborted(f"the record {stored.key!r}") from None
         async with aclosing(self._objects.read(version, 0, version.size)) as pieces:
             data = b"".join([piece async for piece in pieces])

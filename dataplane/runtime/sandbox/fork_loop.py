@@ -18,8 +18,8 @@ def fork_for_each(serve: Callable[[socket.socket], NoReturn]) -> None:
 
     Standard input is a socket. Each message on it carries the file descriptor of one task's socket.
     """
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel forgets tasks that ended
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # what a terminal sends to all: the node ends us in time
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # Let the kernel reap finished tasks.
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ignore Ctrl-C; the node stops this process itself.
     channel = socket.socket(fileno=0)
     gc.freeze()
     while True:

@@ -50,7 +50,7 @@ class Nursery:
             self._channel.close()
         self._channel, theirs = socket.socketpair()
         with theirs:
-            # None of the node's environment: there are secrets in it.
+            # Do not inherit the node's environment, which contains secrets.
             self._process = subprocess.Popen(  # noqa: S603  a module of ours
                 [sys.executable, "-P", "-m", self._module],
                 stdin=theirs.fileno(),

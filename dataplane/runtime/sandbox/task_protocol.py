@@ -73,4 +73,4 @@ def serve(connection: socket.socket, answer: Callable[[dict[str, Any], bytes], b
             keep_within(memory_bytes=task["memory_bytes"], cpu_seconds=task["cpu_seconds"])
             file.write(answer(task, file.read(task["size"])))
     finally:
-        os._exit(0)  # without waiting for threads of a library
+        os._exit(0)  # Do not wait for library threads.

@@ -50,7 +50,7 @@ class EmbedDocuments:
         self._rests_until = float("-inf")
 
     def task_kind(self) -> TaskKind:
-        # One at a time: of two that embed the same document the older text must not come last.
+        # Run one task at a time, so that the embedding of an older text cannot overwrite a newer one.
         return TaskKind(
             Kind.EMBED_DOCUMENTS,
             self.run,
@@ -143,7 +143,7 @@ class EmbedDocuments:
         vectors = await self._vectors.of(index)
         if vectors is None or vectors.dimension != len(made[0]):
             vectors = await self._vectors.make(index, len(made[0]))
-            self._seen.pop(index.id, None)  # all others lack theirs, too
+            self._seen.pop(index.id, None)  # Rescan, because all other documents now lack vectors too.
         await self._vectors.store.items.put(vectors, [_vector(*each) for each in zip(documents, made, strict=True)])
         for document in documents:
             if document.failure is not None:

@@ -136,14 +136,15 @@ class IndexDocuments:
                 await write_under(self._pool, lease, begin_anew, what="the text indexes")
                 continue
             self._has_run = True
-            # What changed before an index is begun, its walk will find as it is now.
+            # Changes made before a build starts need no replay, because its scan sees the current state.
             begun = {each.bucket_id: each for each in indexes if each.generation or each.reached}
             if not await self._follow(lease, begun):
-                return  # another has done it; the next run reads from where the place is now
+                return  # Another process moved the cursor; the next run continues from there.
             building = [each for each in indexes if each.building]
             if not building:
                 break
-            # After an upgrade or a restore all indexes are built at once. They share a turn, and go first in rotation.
+            # After an upgrade or a restore, all indexes are rebuilt together. They share a time slice in round-robin
+            # order.
             deadline = time.monotonic() + TURN_SECONDS
             for index in sorted(building, key=lambda each: each.id <= self._last_walked):
                 await self._walk(lease, index, deadline)
@@ -159,7 +160,8 @@ class IndexDocuments:
             last: Sequence[Changes] = ()
             async with contextlib.aclosing(self._changes(lease, indexes, keys)) as batches:
                 async for batch in batches:
-                    # What comes before the last one is written early: done again, it would come to the same.
+                    # Earlier batches are written before the cursor moves, which is safe because the writes are
+                    # idempotent.
                     if last:
                         await write_under(self._pool, lease, partial(self._write, last), what="text indexes")
                     last = batch
@@ -190,7 +192,7 @@ class IndexDocuments:
 
         walked = await look(keys)
         while (rest := keys.rest(walked.reached)) is not None:
-            # A page that was read ahead is not kept for the next turn: the journal may remove some of its objects.
+            # A prefetched page is discarded at the deadline, because the journal may remove some of its objects.
             ahead = asyncio.create_task(look(rest))
             try:
                 await self._add(lease, index, walked, deadline)
@@ -296,7 +298,7 @@ class IndexDocuments:
     async def _write(self, batch: Sequence[Changes], connection: Connection) -> None:
         for index, generation, documents, gone in batch:
             await write_documents(connection, index, generation, documents, gone)
-            if self._embeds and generation == index.generation:  # a new one is gone through when it is complete
+            if self._embeds and generation == index.generation:  # A new generation is scanned once complete.
                 await enqueue(connection, changed_documents(index, [*(each.key for each in documents), *gone]))
 
 

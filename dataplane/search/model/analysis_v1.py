@@ -29,7 +29,7 @@ _DENSE: Final = (
     "\u3040-\u30fa\u30fc-\u30ff\u3130-\u318f\u31f0-\u31ff\u3400-\u4dbf\u4e00-\u9fff\ua960-\ua97f\uac00-\ud7ff"
     "\uf900-\ufaff\U0001b000-\U0001b16f\U00020000-\U0003ffff"
 )
-# Python counts no combining mark among the characters of words: accents, vowel signs of Hebrew, Arabic and India.
+# Python's word class excludes combining marks, such as accents and Hebrew, Arabic and Indic vowel signs.
 _MARKS: Final = (
     "\u0300-\u036f\u0483-\u0487\u0591-\u05bd\u05bf\u05c1\u05c2\u05c4\u05c5\u0610-\u061a\u064b-\u065f\u0670"
     "\u0900-\u0963\u0966-\u0df3\u0f18-\u0fbc\u200c\u200d"

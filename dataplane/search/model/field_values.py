@@ -39,7 +39,7 @@ def sort_text(version: ObjectVersion, name: str, kind: FieldKind) -> str | None:
 def _number(value: str) -> str | None:
     """Encode a number as the hexadecimal bits of a double, flipped so that the strings sort numerically."""
     try:
-        number = float(value) + 0.0  # there is one zero
+        number = float(value) + 0.0  # Normalize negative zero.
     except ValueError:
         return None
     if not math.isfinite(number):

@@ -148,7 +148,7 @@ def _scalar(value: object, place: str) -> Scalar:
         return value
     if isinstance(value, bool):
         return value
-    if isinstance(value, int | float) and abs(value) <= _GREATEST:  # which no NaN is
+    if isinstance(value, int | float) and abs(value) <= _GREATEST:  # This also rejects NaN.
         return value
     raise InvalidArgument(place, _shown(value), "it must be a text, a number, true or false")
 

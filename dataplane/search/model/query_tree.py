@@ -116,7 +116,8 @@ def _pieces(text: str) -> Iterator[_Piece]:
 
 
 def _words(typed: str) -> tuple[QueryWord, ...]:
-    # The last character of a dense run adds nothing to the pairs before it. A single one begins a pair in documents.
+    # The last character of a dense run is covered by the preceding pair. A lone character matches as the prefix of a
+    # pair.
     kept = [token for token in tokens(typed) if not token.alone]
     open_end = typed.rstrip(")").endswith("*")
     return tuple(

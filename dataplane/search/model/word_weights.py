@@ -51,7 +51,7 @@ def groups_of(terms: Sequence[str], counts: Sequence[int], sampled: int) -> list
     groups = []
     for queries, (_, weight) in zip(found, WEIGHTS, strict=True):
         query = _any_of(queries)
-        groups.append(Group(query, weight * len({*_WORD.findall(query)})))  # PostgreSQL divides by their number
+        groups.append(Group(query, weight * len({*_WORD.findall(query)})))  # PostgreSQL divides by the word count.
     return groups
 
 

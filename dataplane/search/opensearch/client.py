@@ -82,7 +82,7 @@ class OpenSearch:
 
         With `at_once`, the changes are searchable on return.
         """
-        # An index that OpenSearch made by itself would not know what the fields are.
+        # Require the alias, because an automatically created index would lack the field mappings.
         path = f"/_bulk?require_alias=true&refresh={'true' if at_once else 'false'}"
         answer = await self._send("POST", path, lines, WRITE_SECONDS)
         if answer["errors"]:

@@ -110,7 +110,8 @@ def either(clauses: list[Clause]) -> Clause:
 def _phrase(term: CompiledTerm) -> list[str]:
     phrase: list[str] = []
     for word in term.words:
-        if word.offset > len(phrase):  # behind the last pair of a run its last character stands alone
+        # The last bigram of a run is followed by its final character as a separate token.
+        if word.offset > len(phrase):
             phrase.append(phrase[-1][-1])
         phrase.append(word.text[:LONGEST_BEGINNING] if word.prefix else word.text)
     return phrase

@@ -82,7 +82,7 @@ class OpenSearchWords:
     def search(
         self, reads: Reads, index: TextIndex, text: CompiledQuery, bounds: Bounds, *, wanted: Filter, suffix: str
     ) -> OpenSearchSearch:
-        # Which objects fit is asked of the database, afterwards.
+        # The database applies the filter afterwards, so a filtered search needs more candidates.
         ranked = bounds.ranked if wanted == EVERYTHING and not suffix else WINDOW
         bounds = bounds._replace(ranked=min(ranked, WINDOW), judged=min(bounds.judged, WINDOW))
         return OpenSearchSearch(self._cluster, reads, index, text, bounds)

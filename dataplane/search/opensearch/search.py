@@ -75,7 +75,8 @@ class OpenSearchSearch:
         """Return matches that each need an access check. Raises `IndexNotReady`."""
         if not ranges:
             return Matches([], cut=False)
-        # The newest ones with any text, however many fit: which are compared must not tell of others.
+        # Examine the newest documents whether or not they match, so that the selection leaks nothing about unreadable
+        # ones.
         older = await newest_but(self._reads, self._index, ranges, mark, self._bounds.judged)
         where = self._where(ranges, mark)
         if older is not None:

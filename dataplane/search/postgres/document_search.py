@@ -69,7 +69,7 @@ PostgreSQL ranks a conjunction by how close its words are, and a disjunction by 
 _ALL_WORDS_IN_FORMAT_1: Final = rank_by("text", 1)
 """The SQL for the rank in format 1. Page tokens hold a rank, so it must match on nodes that only know that format."""
 
-# The function, unlike the operator, cannot use the index: documents are read from the newest on, until enough fit.
+# Unlike the operator, the function cannot use the index, so documents are read newest first until enough match.
 _NEWEST_CANDIDATES: Final = f"""
     ({NEWEST} LIMIT %(judged)s::bigint) d
     WHERE (
@@ -77,7 +77,7 @@ _NEWEST_CANDIDATES: Final = f"""
         OR (has_overflow AND key IN ({OVERFLOW_KEYS}) AND ts_match_vq(words, {tsquery("scope")}))
     )
     """
-# The labels of places are in `wanted` too, so one index of the database finds and narrows at once.
+# `wanted` includes the folder labels, so one index lookup filters by both words and location.
 _ALL_CANDIDATES: Final = f"""
     (
         SELECT {_COLUMNS} FROM {INDEX_DOCUMENT} WHERE words @@ %(wanted)s::text::tsquery
@@ -202,7 +202,7 @@ class DocumentSearch:
         if not ranges:
             return Matches([], cut=False)
         where = self._where(ranges)
-        # What decides is what the caller may know: another answer would tell of other documents.
+        # Decide only from what the caller may see, or the result would leak information about other documents.
         is_common = (ranges == ALL_KEYS or await self._are_many(where)) and await self._is_common(where)
         found = await self._best(where, of_newest=is_common)
         is_cut = len(found) >= self._bounds.ranked or (is_common and await self._are_many(where))

@@ -36,7 +36,7 @@ TEXTS = statement(
     """
 )
 
-# Its words can be searched all the same. The next change of the document takes the reason away.
+# The document remains searchable by its words. Its next change clears the failure.
 SAY_WHY = statement(
     f"""
     UPDATE {INDEX_DOCUMENT} d SET failure = nullif(concat_ws('; ', detail, %(failure)s::text), '')

@@ -69,7 +69,7 @@ def entries_of(index: TextIndex, versions: Sequence[ObjectVersion]) -> list[Entr
     fields, found = index.definition.fields.items(), []
     for version in versions if fields else ():
         if index.owner and version.owner not in ("", index.owner):
-            continue  # an order has what is readable by its key: where its pages end would tell of others
+            continue  # Ordered searches authorize by key, so page boundaries would reveal other owners' objects.
         texts = [sort_text(version, name, kind) for name, kind in fields]
         if texts.count(None) < len(texts) and index.definition.holds(version.key):
             found.append(Entry(version.key, version.last_modified, _array(texts)))

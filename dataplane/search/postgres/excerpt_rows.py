@@ -22,8 +22,8 @@ _PASSAGES = f"""
 # If no passage has a term, as when only the key matches, the snippet is the beginning of the text.
 _OWN_BODY = f"CASE WHEN d.passages > 0 AND %(has_passages)s::bool THEN left(d.body, {8 * SNIPPET}) ELSE d.body END"
 
-# Rows must have the time of the hit: nobody has judged whether the caller may read another version. A branch of the
-# union runs only if those before it have found nothing.
+# Rows must have the hit's timestamp, because access was checked only for that version. A branch of the union runs only
+# if the earlier ones found nothing.
 EXCERPTS = statement(
     f"""
     SELECT d.key, coalesce(best.body, {_OWN_BODY}), coalesce(best.number, 0), d.detail

@@ -16,7 +16,7 @@ from dataplane.search.postgres.index_rows import TextIndex
 ELSEWHERE: Final = "~"
 """The label mark of a document whose words are stored externally (see `document_labels`)."""
 
-# All documents of a generation are alike.
+# All documents of a generation use the same backend, so checking one is enough.
 FIRST = statement(
     f"""
     SELECT ts_match_vq(words, %(marked)s::text::tsquery) FROM {INDEX_DOCUMENT}

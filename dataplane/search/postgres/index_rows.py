@@ -72,7 +72,7 @@ _FIELDS_ONLY: Final = {"fields": "only"}
 Older releases ignore this member, but reject any other new one.
 """
 
-# What is there goes on answering searches until the new generation is complete, unless it lacks the words.
+# The existing generation serves searches until the new one is complete, unless it lacks the full text.
 PUT = statement(
     f"""
     INSERT INTO {TEXT_INDEX} AS t (bucket_id, owner, definition, fields, language, fields_since, building)
@@ -94,7 +94,7 @@ PUT = statement(
 
 REMOVE = statement(f"DELETE FROM {TEXT_INDEX} WHERE bucket_id = %(bucket_id)s::bigint")
 
-# One look at each indexed bucket, however many others there are.
+# This does one lookup per indexed bucket, regardless of the total number of buckets.
 REMOVE_OF_RETIRED = statement(
     f"""
     DELETE FROM {TEXT_INDEX} WHERE id = ANY (ARRAY(
@@ -113,7 +113,7 @@ BUILD_AGAIN = statement(
     """
 )
 
-# What answered searches cannot do so any more.
+# The active generation can no longer serve searches.
 BEGIN_ANEW = statement(
     f"""
     UPDATE {TEXT_INDEX} SET building = greatest(generation, building) + 1, generation = 0, active = 0, reached = ''
@@ -121,7 +121,7 @@ BEGIN_ANEW = statement(
     """
 )
 
-# Only while it is the same generation: a client may have asked for another one meanwhile.
+# The generation must still match, because a client may have requested a rebuild in the meantime.
 REACH = statement(
     f"""
     UPDATE {TEXT_INDEX} SET progress = %(reached)s::text, progress_generation = building

@@ -100,7 +100,7 @@ class FilterSql:
             return f"{column} IS {'NOT ' if values[0] else ''}NULL"
         if operator is Operator.STARTS_WITH:
             return f"starts_with({column}, {self._add(values[0])}::text)"
-        # A day stands for the whole day in tags and metadata, too.
+        # A date matches the whole day in tags and metadata too.
         days = [] if condition.field in _TEXTS else [value for value in values if _is_day(value)]
         if operator in (Operator.IN, Operator.NIN):
             on_days = f" OR {self._among(_day_of(column), days)}" if days else ""

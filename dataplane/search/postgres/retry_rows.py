@@ -24,7 +24,7 @@ TRIES: Final = 8
 After that, the object is read again only if it changes or the index is rebuilt.
 """
 
-# After the last try nothing is due any more: the row keeps the count until the document changes, is read or is gone.
+# After the last attempt, `due` is NULL. The row keeps the count until the document is changed, read or deleted.
 FAILED = statement(
     f"""
     INSERT INTO {INDEX_RETRY} AS r (index_id, key, written, tries, due)

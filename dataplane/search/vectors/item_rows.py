@@ -79,7 +79,7 @@ class ItemRows:
 
     async def put(self, index: VectorIndex, vectors: Collection[NewVector]) -> None:
         """Insert or replace vectors atomically. Their keys must be distinct."""
-        ordered = sorted(vectors, key=lambda vector: vector.key)  # two that write the same ones never wait in a ring
+        ordered = sorted(vectors, key=lambda vector: vector.key)  # A fixed order prevents deadlocks.
         new = {
             "index_id": index.id,
             "keys": TextArray([vector.key for vector in ordered]),

@@ -83,7 +83,7 @@ class VectorUpkeep:
         """
         name = f"{_GRAPH}{index.id:d}"
         made = await self._work_long(
-            f"DROP INDEX CONCURRENTLY IF EXISTS {name}",  # one that was left halfway
+            f"DROP INDEX CONCURRENTLY IF EXISTS {name}",  # An interrupted build may have left one.
             f"CREATE INDEX CONCURRENTLY {name} ON {VECTOR_ITEM} USING hnsw "
             f"(({half_precision(index)}) {_CLASSES[index.metric]}) WHERE index_id = {index.id:d}",
         )
@@ -120,7 +120,7 @@ class VectorUpkeep:
         """Delete a batch of vectors, and the index itself after the last batch. Return whether it is finished."""
 
         async def work(connection: Connection) -> bool:
-            # Under the lock no put begins any more, and those that had begun are seen.
+            # The lock waits for puts in progress and blocks new ones.
             if not (await connection.execute(HOLD_DELETED, {"id": index_id})).rowcount:
                 return True
             removed = await connection.execute(REMOVE_VECTORS, {"id": index_id, "limit": REMOVED_AT_ONCE})

@@ -52,7 +52,7 @@ class PeerWriteGroup:
             return {}
         if headers is None:
             return await self._step(frames, {}, last=False)
-        # Goes on when its caller is cancelled: only with the answer is it known what there is to discard.
+        # This continues if the caller is canceled, because a discard must wait for the response.
         self._publishing = self._link.session.leave(self._step(frames, headers, last=True))
         return await asyncio.shield(self._publishing)
 
@@ -136,7 +136,7 @@ class _WriteSteps:
         head = await response.content.readexactly(HEAD.size)
         message = seal.open(head, await response.content.readexactly(body_bytes(head)))
         if last:
-            await response.read()  # to the end: the connection serves again
+            await response.read()  # Read to the end, so that the connection can be reused.
         return message
 
     def close(self) -> None:

@@ -77,7 +77,8 @@ class PeerStream(MessageWire):
             self._limit.cancel()
         self._limit = None if when is None else self.loop.call_at(when, self.expire)
 
-    # aiohttp may still be sending the request that began it all, and waits for the connection's end when it closes.
+    # Forward these events to aiohttp, which may still be sending the upgrade request, and waits for the connection to
+    # end when it closes.
 
     def pause_writing(self) -> None:
         super().pause_writing()
@@ -149,7 +150,7 @@ class PeerStreams:
     def give_back(self, stream: PeerStream) -> None:
         """Return a connection to the pool, or close it if the pool is closed or at its limit."""
         if self._closed or len(self._all) >= self._most:
-            # Where there are as many as may be, a request may be waiting for a connection of its own.
+            # At the connection limit, another request may be waiting to open one.
             stream.abort()
             return
         self._idle.append((stream, asyncio.get_running_loop().time()))

@@ -97,7 +97,7 @@ class HttpTalk:
     ) -> None:
         buffers = self._seal.seal(description, payload)
         if last:
-            # The end of the body is on its way; with it the connection is free for the next request.
+            # Consume the end of the request body, so that the connection can be reused.
             await self._hear_end()
         if not self.answering:
             self.answering = True

@@ -231,7 +231,7 @@ class PeerLink:
             try:
                 return Conversation(stream, await stream.ask(path, description, payload))
             except ConnectionError:
-                # The peer may have closed it just now: all that is asked of peers can be asked twice.
+                # The peer may have just closed a pooled connection. Peer requests are idempotent, so retry.
                 if kept is None:
                     raise
 

@@ -43,7 +43,7 @@ class SeenNonces:
         """Record a random hexadecimal nonce and return whether it was new. `now` is in Unix seconds."""
         name, first = int(nonce[:16], 16) or 1, int(nonce[16:24], 16)
         places = [(first + step) % PLACES * _ENTRY.size for step in range(_NEIGHBOURS)]
-        # Not locked: two copies that come to two processes in the same instant do the same thing at once.
+        # No lock is needed: two copies that reach different processes simultaneously just perform the same operation.
         found = [_ENTRY.unpack_from(self._memory, place) for place in places]
         if any(entry[0] == name and now - entry[1] <= KEPT_SECONDS for entry in found):
             return False

@@ -55,7 +55,7 @@ class MessageWire(asyncio.BufferedProtocol):
     def start(self, transport: asyncio.Transport, received: bytes) -> None:
         """Take over a transport from another protocol. `received` is the data that has already arrived for this one."""
         self.transport = transport
-        # uvloop changes the way it reads only where reading begins.
+        # uvloop switches to buffered reads only when reading is restarted.
         transport.pause_reading()
         self._paused = True
         transport.set_protocol(self)

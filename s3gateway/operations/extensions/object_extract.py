@@ -139,12 +139,12 @@ class _Extraction:
             if len(self._unlogged) >= _TOGETHER:
                 await self._log()
             return
-        if key in self._waiting:  # the last one of a name stays, as in a folder
+        if key in self._waiting:  # The last entry with a given name wins.
             await self._begin()
         self._waiting[key] = wanted
         self._waiting_bytes += entry.size
         if entry.size > _SMALL_BYTES:
-            await self.flush()  # what follows it in the archive cannot be read before
+            await self.flush()  # Later entries cannot be read until this one is consumed.
         elif len(self._waiting) == _TOGETHER or self._waiting_bytes > _TOGETHER_BYTES - _SMALL_BYTES:
             await self._begin()
 
@@ -220,13 +220,13 @@ async def extract_archive(call: Call) -> Response:
     body = call.body
     body.expect_object(default=None)
     if body.length is not None and body.length < call.settings.segment_bytes:
-        await call.hold(call.settings.segment_bytes - body.length)  # a small archive may unpack to large objects
+        await call.hold(call.settings.segment_bytes - body.length)  # A small archive may unpack to large objects.
     source = _VerifiedSource(body)
     reader = TarReader(UnpackedSource(source, call.settings.max_put_bytes))
     extraction = _Extraction(call, reader)
     try:
         await _extract(extraction, reader)
-        while await source.read():  # whatever follows the end of the archive
+        while await source.read():  # Discard any data after the archive.
             pass
         body.finish()
     except S3Error as error:

@@ -43,7 +43,7 @@ class GroupOfCall:
     """Implements `dataplane.personaldb.shared_group.SharedGroup` for the group that a request addresses."""
 
     def __init__(self, call: Call) -> None:
-        call.authorization.after_handler()  # a group has no ACL that could still let the caller in
+        call.authorization.after_handler()  # A group has no ACL that could allow the request.
         if call.services.personal_dbs is None:
             raise S3Error("NotImplemented", _NOT_INSTALLED)
         self._call = call
@@ -74,7 +74,7 @@ class GroupOfCall:
 
     async def submit(self, index: int, previous: str, kind: Kind, payload: bytes, payload_hash: str) -> StoredEntry:
         call = self._call
-        # The answer to a schema or a snapshot depends on the group's rows, so it takes the right to read them.
+        # The response to a schema or snapshot depends on the group's rows, so it requires read permission.
         if kind is not Kind.CHANGESET or not await call.authorization.allows(_writing(call, call.key)):
             await call.authorization.require(Access(OBJECT_READ, ("s3:GetObject",), call.bucket, call.key))
         if kind is Kind.SNAPSHOT and not payload_hash:
@@ -84,7 +84,7 @@ class GroupOfCall:
         group = await self._find()
         found = await _payload_of_object(call, kind, payload_hash) if payload_hash else payload_of(payload)
         wanted = Proposal(_index("index", index), previous, kind, found, call.actor)
-        is_new = index == group.head_index + 1  # who has lost an answer gets it from a full bucket too
+        is_new = index == group.head_index + 1  # A retry succeeds even if the bucket is full.
         async with call.objects.room(call.bucket, size=len(found.inline or b"") if is_new else 0):
             try:
                 return await self._dbs.submit(group, wanted, _Rights(call), partial(_read_payload, call))
@@ -227,7 +227,8 @@ async def _payload_of_object(call: Call, kind: Kind, name: str) -> Payload:
     if _SHA256(name) is None:
         raise InvalidArgument("sha256", name[:100], "a SHA-256 has 64 hexadecimal digits, in lower case")
     key = f"{call.key}/{object_name(kind, name)}"
-    if await call.authorization.allows(_writing(call, key)):  # a submitter needs no right to read its own upload
+    # The submitter needs no read permission on its own upload.
+    if await call.authorization.allows(_writing(call, key)):
         version = await call.objects.open(call.bucket, key)
     else:
         version = await read_source(call, call.bucket, key)

@@ -77,7 +77,7 @@ async def _respond(call: Call, pieces: AsyncGenerator[bytes, None], content_type
         raise S3Error("ServiceUnavailable", str(error)) from error
     except WatchTokenInvalid as error:
         raise invalid_argument("after", error.token, str(error)) from error
-    except WatchCursorExpired as error:  # browsers do not repeat a request that gets this status
+    except WatchCursorExpired as error:  # Browsers do not reconnect after a 410.
         return Response(410, headers, expired_event(error))
     call.flight.set_aside()
     return Response(200, headers, pieces)
@@ -86,7 +86,7 @@ async def _respond(call: Call, pieces: AsyncGenerator[bytes, None], content_type
 async def _pieces(call: Call, watches: Watches, wanted: Wanted, *, server_sent: bool) -> AsyncGenerator[bytes, None]:
     async def still_allowed() -> bool:
         permission = await _permission(call, call.bucket)
-        # A watch that showed every key ends when only some are left.
+        # An unfiltered watch ends if the caller may now see only some of the keys.
         return permission is not None and (permission.shown is None or call.authorization.visible is not None)
 
     query = call.request.query

@@ -76,7 +76,7 @@ def _rule(element: Element, since: datetime, new_id: Callable[[], str]) -> Repli
     which = _filter(fields)
     if any(_is_on(each) for each in element.all("SourceSelectionCriteria") for each in each.children):
         raise not_implemented("Replication of objects with keys of KMS, or of changes to replicas")
-    # In the old form delete markers come along, as at AWS.
+    # As on AWS, rules in the legacy format replicate delete markers by default.
     markers = _is_enabled(fields, "DeleteMarkerReplication") or (old_form and "DeleteMarkerReplication" not in fields)
     if markers and which.tags:
         raise S3Error("InvalidRequest", "Delete marker replication is not supported if any Tag filter is specified.")

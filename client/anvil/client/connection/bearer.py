@@ -66,7 +66,7 @@ class Bearer:
         try:
             reply = await self._issue(self._scopes)
         except AnvilError as error:
-            error.safe_to_repeat = error.temporary  # the call itself has not been made
+            error.safe_to_repeat = error.temporary  # The call that needed the token has not been sent.
             raise
         self._value = reply.access_token
         self._issued = time.monotonic()

@@ -18,12 +18,12 @@ CALLS_OF_CONNECTION: Final = 8
 MOST_CONNECTIONS: Final = 16
 
 _OPTIONS: Final = (
-    # Else all channels of a process to one address share a connection.
+    # Without this, all of a process's channels to one address share a connection.
     ("grpc.use_local_subchannel_pool", 1),
-    # After an outage the next attempt to connect is at most this far away, not minutes.
+    # Cap the reconnect backoff, which would otherwise grow to minutes.
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.max_reconnect_backoff_ms", 2000),
-    # A peer that vanished without a word is found out while calls wait for it.
+    # Keepalives detect a dead peer while calls are waiting for it.
     ("grpc.keepalive_time_ms", 15_000),
     ("grpc.keepalive_timeout_ms", 10_000),
     ("grpc.max_receive_message_length", 16 << 20),

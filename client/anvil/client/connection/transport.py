@@ -28,7 +28,7 @@ from anvil.client.errors import AnvilError, TimedOut, error_of_status
 Q = TypeVar("Q", bound=Message)
 R = TypeVar("R")
 
-_END: Final[Any] = vars(grpc.aio)["EOF"]  # stubs of gRPC do not know it
+_END: Final[Any] = vars(grpc.aio)["EOF"]  # gRPC's type stubs do not declare EOF.
 
 
 class Transport:
@@ -126,7 +126,7 @@ class _Stream:
     def _begin(self, kind: str, method: Method[Any, Any], *request: Any) -> Any:
         channels = self._transport.channels()
         self._call = call = channels.begin(kind, method, *request, apart=self._apart, metadata=self._metadata)
-        # One that nobody uses any more is cancelled, and in its own loop: gRPC's objects belong there.
+        # Cancel an abandoned call in its own event loop, to which gRPC objects are bound.
         forgotten = weakref.finalize(self, _cancel_in, asyncio.get_running_loop(), call)
         forgotten.atexit = False
         return call
@@ -210,7 +210,7 @@ class Download(_Stream, Generic[Q, R]):
             if task is None or task.cancelling():
                 raise
         except AnvilError:
-            if not messages:  # else the next call raises it
+            if not messages:  # Otherwise the next read raises the error.
                 raise
         return messages
 

@@ -30,8 +30,8 @@ async def put(
         if comes_in_parts(header, body.size):
             return await put_in_parts(session, header, body, progress, Checkpoint(checkpoint))
         if header.HasField("conditions") and not header.idempotency_key:
-            # Else a repetition would fail at what the first attempt wrote. Not always, since a key costs the node time:
-            # small objects are written a third slower.
+            # Without a key, a retry would fail its conditions because of the first attempt. Unconditional puts omit the
+            # key, because it slows small writes by a third.
             header.idempotency_key = secrets.token_hex(16)
         attempts = Attempts(session)
         while True:

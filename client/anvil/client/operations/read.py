@@ -59,7 +59,7 @@ class Reading:
         if wanted <= len(held) and not self._given_up:
             self._held = held[wanted:]
             return bytes(held[:wanted])
-        whole = io.BytesIO(bytes(wanted))  # filled in place, and given out without a copy
+        whole = io.BytesIO(bytes(wanted))  # The buffer is filled in place and returned without a copy.
 
         def take(data: memoryview) -> None:
             self._held = data[whole.write(data[: wanted - whole.tell()]) :] or _NOTHING
@@ -68,7 +68,7 @@ class Reading:
         try:
             await self._receive(take, wanted - len(held))
         except AnvilError:
-            self._held = memoryview(whole.getvalue()[: whole.tell()] + self._held)  # for who tries again
+            self._held = memoryview(whole.getvalue()[: whole.tell()] + self._held)  # Keep the data for a retry.
             raise
         return whole.getvalue()
 
@@ -88,7 +88,7 @@ class Reading:
             while self._position < goal and not self._given_up:
                 await self._attempt(take, goal)
         except BaseException as error:
-            if not isinstance(error, AnvilError):  # what was taken is lost with the caller
+            if not isinstance(error, AnvilError):  # Data already passed to the caller is lost.
                 self._given_up, self._held = True, _NOTHING
             raise
         if self._given_up:
@@ -121,7 +121,7 @@ class Reading:
             self._position += len(piece.data)
             take(piece.data)
         if download is not None and self._position >= self._end and not download.ended:
-            await download.read()  # how the call ends: one that is left open would be cancelled
+            await download.read()  # Read the final status, or the open call would be canceled.
 
     def _note_progress(self, before: int) -> None:
         if self._position > before:
@@ -191,7 +191,7 @@ async def _begin(session: Session, request: pb.GetObjectRequest) -> _Begun:
         raise DataLoss(f"no answer for {request.key!r}")
     start, end = _part(request, came[0].rest.object.size)
     if len(came[0].data) >= end - start:
-        await download.read()  # how the call ends
+        await download.read()  # Read the final status.
     return _Begun(download, came[0])
 
 

@@ -114,7 +114,7 @@ class Session:
             try:
                 return await self.waits.network(self.transport.call(method, request, left))
             except TimedOut as error:
-                # What went wrong before says more than that the last attempt had little time left.
+                # An earlier error is more informative than the timeout of the last attempt.
                 late = TimedOut(f"no answer within {self.timeout:g} s", request_id=error.request_id)
                 raise before or late from None
             except AnvilError as error:

@@ -62,7 +62,7 @@ class Watching:
         self._attempts.progressed()
         self._waiting.extend(changes(messages[0], self._request.after))
         if messages[0].token:
-            # The request is what a new connection begins with.
+            # A reconnect sends this request again, so it must resume after the token.
             self._request.after, self._request.initial = messages[0].token, False
 
     async def _pause(self, error: AnvilError) -> None:

@@ -68,7 +68,7 @@ def check_age(path: Path, agreed: BaseCopy) -> None:
     with closing(open_live(path, agreed.path)) as live:
         found = find_changes(live, agreed)
     if not found.schema.statements:
-        return  # an empty file is refused even with a confirmation
+        return  # An empty file is rejected elsewhere, even with a confirmation.
     deleted, changed = (_count(found.changes, operation).total() for operation in ("DELETE", "UPDATE"))
     if deleted or changed or found.schema != agreed.schema:
         effect = (

@@ -87,12 +87,12 @@ def _still(live: apsw.Connection) -> Iterator[Image | None]:
         live.set_busy_timeout(BUSY_MILLISECONDS)
     live.execute("BEGIN")
     try:
-        list(live.execute("SELECT 1 FROM main.sqlite_schema LIMIT 1"))  # from here on it holds
+        list(live.execute("SELECT 1 FROM main.sqlite_schema LIMIT 1"))  # The first read acquires the lock.
         log = Path(live.filename_wal)
         if log.exists() and log.stat().st_size:
             yield None
             return
-        # By SQLite's own hands: closing a file in any other way would give up its locks.
+        # Open the file through SQLite, because closing it in any other way would release its locks.
         file = apsw.VFSFile("", live.filename, [apsw.SQLITE_OPEN_MAIN_DB | apsw.SQLITE_OPEN_READONLY, 0])
         try:
             yield Image(lambda offset, length: file.xRead(length, offset), file.xFileSize())
@@ -145,7 +145,7 @@ class Numbering(enum.Enum):
 def _numbering(live: apsw.Connection, name: str) -> Numbering:
     if list(live.execute("SELECT 1 FROM pragma_table_list(?) WHERE schema = 'main' AND wr", (name,))):
         return Numbering.NONE
-    # `INTEGER PRIMARY KEY DESC` is none of them: it has an index.
+    # `INTEGER PRIMARY KEY DESC` is not a rowid alias, and has an index.
     has_index = list(live.execute("SELECT 1 FROM pragma_index_list(?, 'main') WHERE origin = 'pk'", (name,)))
     return Numbering.HIDDEN if has_index else Numbering.KEY
 

@@ -39,7 +39,7 @@ def prepare_migration(path: Path, agreed: BaseCopy, declarations: Declarations, 
             copy_rows(trial, agreed)
             with closing(opened(path)) as live:
                 attach(live, ORIGIN, agreed.path)
-                live.execute("BEGIN")  # the schema and the rows must be of one moment
+                live.execute("BEGIN")  # Read the schema and the rows from one snapshot.
                 migration = _infer(live, agreed.schema, declarations)
                 relaxed = begin_migration(trial, agreed.schema, migration)
                 compare_with(live, trial_path)

@@ -32,7 +32,7 @@ class Replay:
 
     def add(self, number: int, entry: Received) -> Statement:
         """Verify and apply the next entry, and return its statement. Raises `BadEntry` if it is invalid."""
-        if not self.index and number > 1:  # a device may begin with a snapshot
+        if not self.index and number > 1:  # A device's history may start with a snapshot.
             first = read_statement(entry.statement)
             if first.kind is Kind.SNAPSHOT:
                 self.index, self._previous = number - 1, first.previous

@@ -82,7 +82,8 @@ def _replay_until(
 ) -> tuple[Replay, Iterator[tuple[int, Received]]]:
     """Return the state at that moment, and the entries after it."""
     replay, entries = Replay(database, agreed.group, agreed.keys), _history(agreed, group, moment)
-    database.execute("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF")  # there is no file until it is whole
+    # Durability is unnecessary, because the file is published only when complete.
+    database.execute("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF")
     later: Iterator[tuple[int, Received]] = iter(())
     for number, entry in entries:
         if _is_after(read_statement(entry.statement), moment):

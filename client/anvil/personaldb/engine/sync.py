@@ -347,7 +347,7 @@ class SharedFile:
         for part in parts(changes, PART_BYTES):
             if not self._submit_changes(agreed, part):
                 return None
-        rest = self._send(agreed)  # rows that were in each other's way
+        rest = self._send(agreed)  # Send the rows that blocked each other across parts.
         return None if rest is None else len(changes) + rest
 
     def _make_durable(self) -> None:
@@ -380,7 +380,8 @@ class SharedFile:
             return
         agreed.remember_snapshot_tried()
         if agreed.rows_bytes() <= MAX_PAYLOAD_BYTES and len(snapshot := snapshot_of(agreed)) <= MAX_PAYLOAD_BYTES:
-            with suppress(SyncError):  # who may not change all tables, or has lost the network: the changes are sent
+            # The changes are already sent, so a missing permission or a network failure is not fatal here.
+            with suppress(SyncError):
                 self._submit(agreed, Kind.SNAPSHOT, snapshot)
 
 

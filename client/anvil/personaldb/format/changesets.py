@@ -236,7 +236,7 @@ def apply(database: apsw.Connection, tables: Tables, changeset: bytes) -> list[C
     settling = _settling(tables)
     try:
         apsw.Changeset.apply(changeset, database, filter=lambda name: name not in settling, conflict=leave_out)
-    except ROW_ERRORS:  # SQLite has undone the whole changeset because of one row
+    except ROW_ERRORS:  # SQLite has rolled back the whole changeset because of one row.
         left_out, settling = [], set(tables)
     if not settling:
         return left_out
@@ -267,7 +267,7 @@ def _apply_each(database: apsw.Connection, tables: Tables, changes: list[Change]
                 in_the_way.append(change)
         if len(in_the_way) == len(changes):
             return left_out + in_the_way
-        changes = in_the_way[::-1]  # of rows that each take the next one's value, the last goes first
+        changes = in_the_way[::-1]  # Reverse the order: if each row takes the next one's value, the last must go first.
 
 
 def _is_as_it_was(row: Row | None, old: Row | None) -> bool:
@@ -294,7 +294,7 @@ def fits(database: apsw.Connection, tables: Tables, changeset: bytes) -> bool:
 def apply_agreed(database: apsw.Connection, tables: Tables, changeset: bytes) -> list[tuple[str, Row]]:
     """Apply an accepted changeset with the same result everywhere, and return the rows that a constraint rejects."""
     left_out = apply(database, tables, changeset)
-    # Rows that swap values which must be unique are in each other's way: all go, then all come.
+    # Rows that swap unique values block each other, so delete them all before inserting them again.
     coming: list[tuple[Change, Row]] = []
     for change in left_out:
         table = tables[change.table]

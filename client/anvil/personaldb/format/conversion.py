@@ -146,7 +146,8 @@ def rebuild_tables(
         and columns == {column: column for column in tables[name].columns}
     }
     formers = {name: f"{OWN_PREFIX}_former_{number}" for number, name in enumerate(lineage) if name not in kept}
-    database.execute("PRAGMA legacy_alter_table = ON")  # keeps SQLite from rewriting foreign keys to the former tables
+    # This keeps SQLite from rewriting foreign keys to point to the renamed old tables.
+    database.execute("PRAGMA legacy_alter_table = ON")
     try:
         for name in sorted(current.keys() - {source.table for source in lineage.values()}):
             database.execute(f"DROP TABLE main.{name_of(name)}")

@@ -82,7 +82,7 @@ def key_name(public_key: bytes) -> str:
     return sha256(public_key)[:16]
 
 
-@lru_cache(maxsize=2048)  # who catches up reads each several times
+@lru_cache(maxsize=2048)  # A device that catches up parses each statement several times.
 def read_statement(text: str) -> Statement:
     """Parse a statement. Raises `BadEntry` if it is malformed or has an unknown format."""
     try:

@@ -77,7 +77,7 @@ def _restore_defined_names(database: apsw.Connection, schema: Schema, wanted: Ma
         elif current in tables_of(database) and current not in wanted:
             database.execute(
                 f"ALTER TABLE {name_of(current)} RENAME TO {_RENAMED}"
-            )  # the names may differ only in case
+            )  # Rename in two steps, because the names may differ only in case.
             database.execute(f"ALTER TABLE {_RENAMED} RENAME TO {name_of(name)}")
         else:
             continue

@@ -106,7 +106,7 @@ def read_document(data: bytes) -> Schema:
         sequences = tuple((str(name), int(number)) for name, number in fields.get("sequences", ()))
         versions = int(fields["user_version"]), int(fields["application_id"])
         schema = Schema(statements, *versions, declared, formers, sequences)
-        schema.document()  # fails for a lone surrogate, which JSON can express and SQLite cannot store
+        schema.document()  # This fails for a lone surrogate, which JSON can express but SQLite cannot store.
         return schema
     except (KeyError, TypeError, ValueError, OverflowError, RecursionError) as error:
         if isinstance(error, NotShareable):

@@ -91,7 +91,7 @@ def alone(change: Any) -> tuple[bytes, int]:
         changeset = builder.output()
     finally:
         builder.close()
-    # `T`, the count of columns, a byte for each, the table's name, 0, the operation, the flag
+    # The layout is `T`, the column count, one byte per column, the table name, NUL, the operation and the flag.
     count, start = _varint(changeset, 1)
     return changeset, changeset.index(0, start + count) + 2
 

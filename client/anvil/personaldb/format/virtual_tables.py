@@ -95,7 +95,7 @@ def parse_virtual_table(name: str, sql: str) -> VirtualTable:
     _check_options(name, module, options)
     content = options.get("content")
     if not columns and content is None:
-        columns = ["content"]  # the default of FTS3 and FTS4
+        columns = ["content"]  # This is the default column of FTS3 and FTS4.
     return VirtualTable(name, module, sql, tuple(columns), content, options.get("content_rowid", "rowid"))
 
 
@@ -146,7 +146,7 @@ def _check_options(name: str, module: str, options: dict[str, str]) -> None:
             "has: create it without the options compress and uncompress"
         )
     words = [unquoted(token).lower() for token in tokenize(options.get("tokenize", ""))]
-    while module == "fts5" and words[:1] == ["porter"]:  # wraps the tokenizer that follows
+    while module == "fts5" and words[:1] == ["porter"]:  # The porter tokenizer wraps the one that follows it.
         del words[0]
     if words and words[0] not in _TOKENIZERS[module]:
         raise NotShareable(

@@ -34,7 +34,7 @@ class IamGroupSerializer(OwnerSerializer):
     class Meta:
         model = IamGroup
         fields = COMMON_FIELDS
-        validators: list[Any] = []  # the service answers 409 where the name is taken
+        validators: list[Any] = []  # The service reports a duplicate name as 409.
 
 
 class IamGroupChangeSerializer(IamGroupSerializer):

@@ -54,7 +54,7 @@ class IamPolicySerializer(StrictFields, serializers.ModelSerializer[IamPolicy]):
         fields = [
             "id", "tenant", "name", "path", "description", "document", "version", "tags", "created_at", "updated_at",
         ]  # fmt: skip
-        validators: list[Any] = []  # the service answers 409 where the name is taken
+        validators: list[Any] = []  # The service reports a duplicate name as 409.
 
 
 class IamPolicyChangeSerializer(IamPolicySerializer):

@@ -39,7 +39,7 @@ class IamRoleSerializer(LimitedSerializer):
     class Meta:
         model = IamRole
         fields = [*COMMON_FIELDS, *_CHANGEABLE, "permissions_boundary"]
-        validators: list[Any] = []  # the service answers 409 where the name is taken
+        validators: list[Any] = []  # The service reports a duplicate name as 409.
 
 
 class IamRoleChangeSerializer(IamRoleSerializer):

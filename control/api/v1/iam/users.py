@@ -39,7 +39,7 @@ class IamUserSerializer(LimitedSerializer):
     class Meta:
         model = App
         fields = [*COMMON_FIELDS, "tags", "permissions_boundary", "groups"]
-        validators: list[Any] = []  # the service answers 409 where the name is taken
+        validators: list[Any] = []  # The service reports a duplicate name as 409.
 
 
 class IamUserChangeSerializer(IamUserSerializer):

@@ -130,7 +130,7 @@ def _needed_parents(
         ):
             agreed = context.group_row(reference.parent, parent.key_of(row))
             is_local = _values(child, context.group_row(name, key), sources) != values
-            if _values(parent, agreed, targets) == _values(parent, row, targets):  # it was deleted here
+            if _values(parent, agreed, targets) == _values(parent, row, targets):  # The parent was deleted locally.
                 is_needed = not is_local and (key in context.incoming[name] or (name, key) in affected)
             else:
                 is_needed = is_local and (reference.parent, parent.key_of(row)) not in gone

@@ -85,7 +85,7 @@ def _align_column(
             f"SELECT b.{column} AS value FROM {tables.base} b JOIN {tables.mine} m "
             f"ON {same_key(layout, 'm', 'b')} AND m.{column} IS b.{column}"
         )
-        # Where the two migrations differ, one value is an edit. The value of all other rows tells which.
+        # Where the two migrations differ, one value is an edit. The value in all other rows shows which one.
         start = f"(SELECT iif(count(DISTINCT quote(value)) = 1, max(value), {default}) FROM ({agreeing}))"
         database.execute(f"CREATE TEMP TABLE start AS SELECT {start} AS value")
         _update_base(database, tables, column, "(SELECT value FROM temp.start)", f"m.{column} IS NOT b.{column}")
